@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 45] = [
+pub const ARROWS: [(&str, &[&str]); 46] = [
     ("proto", &[]),
     ("lib/units", &[]),
     ("lib/yaml", &[]),
@@ -17,6 +17,7 @@ pub const ARROWS: [(&str, &[&str]); 45] = [
     ("lib/chance", &[]),
     ("lib/simulator", &["chance", "process"]),
     ("lib/client", &["api", "process", "proto"]),
+    ("lib/databases", &["proto"]),
     ("lib/disk", &["engine", "host"]),
     ("lib/engine", &["host", "units"]),
     ("lib/keys", &["api", "chance", "proto"]),
@@ -39,11 +40,11 @@ pub const ARROWS: [(&str, &[&str]); 45] = [
     ("lib/checks", &["api", "checks-list", "proto"]),
     ("lib/checks/list", &[]),
     ("cli/cluster", &["api", "disk", "engine", "host", "process", "proto", "rest", "terminal"]),
-    ("cli/chaos", &["api", "checks", "cluster", "disk", "engine", "host", "keys", "process", "proto", "rest", "terminal"]),
+    ("cli/chaos", &["api", "checks", "cluster", "databases", "disk", "engine", "host", "keys", "process", "proto", "rest", "terminal"]),
     ("cli/explain", &["api", "proto", "terminal"]),
     ("cli/explain/gather", &["chaos", "cluster", "explain", "keys", "proto", "rest"]),
     ("cli/sim", &["api", "apiserver", "chance", "chaos", "checks", "cluster", "controllers", "explain-gather", "keys", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "simulator", "store", "terminal"]),
-    ("cli/snapshot", &["api", "cluster", "disk", "explain", "host", "keys", "process", "store", "terminal"]),
+    ("cli/snapshot", &["api", "cluster", "disk", "explain", "host", "keys", "process", "rest", "store", "terminal"]),
     ("addons/web", &["api", "chaos", "cluster", "explain", "explain-gather", "host", "keys", "process", "proto", "rest"]),
     ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "disk", "door", "engine", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "sim", "snapshot", "store", "store-backup", "terminal", "traces", "web"]),
     ("xtask", &["api", "cluster", "host", "process", "proto", "rest", "skip", "start", "terminal", "tests"]),

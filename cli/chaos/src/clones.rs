@@ -3,6 +3,7 @@
 //! They are made by this program's own commands. Their name is noted in the user's cluster first, so that a later command can
 //! remove what a killed one has left.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -26,6 +27,8 @@ use crate::terminal::progress;
 pub struct Clones<'a> {
     pub source: &'a Layout,
     name: String,
+    /// The claims that get chaos disks.
+    claims: &'a BTreeSet<String>,
 }
 
 /// This program, without the variables and the checkout that could select the user's cluster.
@@ -124,21 +127,23 @@ pub fn remove_and_tell(source: &str, state: &Path) -> Result<()> {
 }
 
 impl<'a> Clones<'a> {
-    pub fn save(cluster: &Cluster, source: &'a Layout) -> Result<Self> {
+    pub fn save(cluster: &Cluster, source: &'a Layout, claims: &'a BTreeSet<String>) -> Result<Self> {
         ensure!(cluster.site.program != balsa_cluster::COMPOSE, "Compose cannot start a clone: use the program `balsa`");
         let number = rand::random();
         let name = name(&source.cluster, number);
         files::replace(&note(&source.state), &number.to_string(), 0o644)?;
         progress(format_args!("saving the snapshot {name}"));
         run(&["snapshot", "save", &name, "--cluster", &source.cluster, "--state", &source.state.to_string_lossy()])?;
-        Ok(Self { source, name })
+        Ok(Self { source, name, claims })
     }
 
     /// Replaces the last clone by a new one.
     pub fn fresh(&self, runtime: &Runtime) -> Result<Cluster> {
         progress(format_args!("starting the clone {}", self.name));
         wipe(&self.name)?;
-        run(&["up", "--cluster", &self.name, "--from", &self.name, "--no-merge"])?;
+        let mut words = vec!["up", "--cluster", &self.name, "--from", &self.name, "--no-merge"];
+        words.extend(self.claims.iter().flat_map(|claim| ["--chaos-claim", claim]));
+        run(&words)?;
         let layout = Flags::from(Settings { cluster: Some(self.name.clone()), ..Settings::default() }).find()?;
         runtime.block_on(Cluster::discover(Site::of(&layout)?))
     }

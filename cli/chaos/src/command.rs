@@ -1,5 +1,6 @@
 //! The command line of `chaos`.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -7,11 +8,13 @@ use anyhow::{Context as _, Result, ensure};
 use balsa_checks::Verdict;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::state::select::Flags;
+use balsa_engine::Capability;
 use balsa_terminal::{Output, Style, Text};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tokio::runtime::Runtime;
 
+use crate::application::builtin::Databases;
 use crate::application::discover::{self, Subject};
 use crate::application::harm::CONSENT;
 use crate::clones::{self, Clones};
@@ -19,6 +22,7 @@ use crate::cluster::{Cluster, Site};
 use crate::experiment::Experiment;
 use crate::fault::Kind;
 use crate::history_file::{self, CheckOptions};
+use crate::needs::needs_disk;
 use crate::pods::{By, Name, Pods};
 use crate::run::{self, RunOptions};
 use crate::search::{self, Search, replay};
@@ -27,7 +31,7 @@ use crate::session::{self, Done, Session};
 use crate::target::Target;
 use crate::terminal::{print, print_part, progress, verbatim, warn_of_no_effect};
 use crate::values::Span;
-use crate::{no_effect, report, schedule, workload};
+use crate::{claims, no_effect, report, schedule, workload};
 
 /// The exit code of UNKNOWN, and of a run that could not take place.
 pub const UNKNOWN: u8 = 2;
@@ -41,6 +45,14 @@ pub struct ChaosOptions {
     /// Test your application: deployment/NAME, statefulset/NAME, daemonset/NAME or namespace/NAME [default: Balsa's control plane].
     #[arg(value_name = "APPLICATION")]
     subject: Option<Subject>,
+    /// Test the data of a PostgreSQL, MySQL, MariaDB, Redis, Valkey or etcd with a built-in client, on a clone.
+    ///
+    /// The login comes from the pod's settings, or from BALSA_DB_USER and BALSA_DB_PASSWORD.
+    #[arg(long, requires = "subject")]
+    data: bool,
+    /// Run --data on the cluster itself. Its faults can destroy the database's other data.
+    #[arg(long, requires = "data", conflicts_with = "clone")]
+    no_clone: bool,
     /// Try long, overlapping faults until a check fails.
     ///
     /// With `run`, the file needs only checks.
@@ -103,11 +115,32 @@ impl ChaosOptions {
         !self.only.is_empty() || !self.target.is_empty()
     }
 
+    fn runs_on_clone(&self) -> bool {
+        self.clone || self.data && !self.no_clone
+    }
+
+    /// Why the claims of `--data` cannot get chaos disks.
+    fn no_disks(&self, cluster: &Cluster, layout: &Layout) -> Option<&'static str> {
+        if cluster.lacks.contains(Capability::LoopDevices) {
+            Some("this engine has no loop devices, which a power loss needs")
+        } else if !self.runs_on_clone() {
+            Some("its claims are not of the class chaos, and only a clone's can be moved to disks that lose power")
+        } else if layout.etcd.is_some() {
+            Some("its claims are not of the class chaos, and a clone of a cluster on etcd cannot change that")
+        } else {
+            None
+        }
+    }
+
     /// Refuses flags that would have no effect.
     fn validate(&self) -> Result<()> {
         let runs_files = matches!(self.verb, Some(ChaosVerb::Run { .. }));
         let draws_faults = self.duration.is_some() || self.restricts_faults();
-        let needs_clones = self.clone || self.shrink;
+        let needs_clones = self.runs_on_clone() || self.shrink;
+        ensure!(
+            !self.data || matches!(self.subject, Some(Subject::Workload(_))),
+            "--data needs one workload, such as statefulset/db"
+        );
         if self.verb.is_some() && !runs_files {
             ensure!(
                 !(self.search || needs_clones || draws_faults),
@@ -122,7 +155,7 @@ impl ChaosOptions {
         }
         ensure!(self.subject.is_none() || !runs_files, "name either an application or `run`");
         ensure!(needs_clones || !self.allow_shared_volumes, "--allow-shared-volumes needs --clone or --shrink");
-        ensure!(!(self.clone && self.shrink && self.run.keep), "--keep cannot keep a clone that --shrink replaces");
+        ensure!(!(self.runs_on_clone() && self.shrink && self.run.keep), "--keep cannot keep a clone that --shrink replaces");
         if self.search {
             return Ok(());
         }
@@ -144,7 +177,7 @@ impl ChaosOptions {
         let mut unused = if experiments.is_empty() || self.dry_run {
             no_effect::without_run(&self.run, self.search)
         } else {
-            no_effect::in_run(&self.run, experiments, self.clone)
+            no_effect::in_run(&self.run, experiments, self.runs_on_clone())
         };
         match experiments {
             [] => {
@@ -210,12 +243,18 @@ pub fn chaos(options: &ChaosOptions, runtime: &Runtime, flags: &Flags, explainer
     }
     if let Some(subject) = &options.subject {
         let namespace = options.namespace.as_ref();
-        let experiment = runtime.block_on(discover::experiment(cluster, subject, namespace, options.allow_two_writers))?;
+        let experiment = if options.data {
+            runtime.block_on(discover::for_data(cluster, subject, namespace, options.no_disks(cluster, layout)))?
+        } else {
+            runtime.block_on(discover::experiment(cluster, subject, namespace, options.allow_two_writers))?
+        };
         if !options.search {
             let program = &cluster.site.program;
             let Experiment { name, source, .. } = &experiment;
-            let text =
-                verbatim(&format!("# Save this as a file, edit it, and run it with `{program} chaos run FILE`.\n{source}\n"));
+            let clone = if options.runs_on_clone() { " --clone" } else { "" };
+            let text = verbatim(&format!(
+                "# Save this as a file, edit it, and run it with `{program} chaos run FILE{clone}`.\n{source}\n"
+            ));
             if options.dry_run {
                 print(output, &json!({"experiments": [{"name": name, "source": source}]}), text)?;
             } else {
@@ -235,7 +274,11 @@ pub fn chaos(options: &ChaosOptions, runtime: &Runtime, flags: &Flags, explainer
         search.iter().try_for_each(|search| search.print(output))?;
         return Ok(ExitCode::SUCCESS);
     }
-    let job = Job { options, cluster, layout, experiments, search, seed };
+    let mut claims = BTreeSet::new();
+    if options.runs_on_clone() && options.no_disks(cluster, layout).is_none() {
+        claims = runtime.block_on(claims::needing_disks(cluster, &experiments))?;
+    }
+    let job = Job { options, cluster, layout, experiments, search, seed, claims };
     job.run(runtime, explainer).map(exit_code)
 }
 
@@ -271,11 +314,13 @@ struct Job<'a> {
     experiments: Vec<Experiment>,
     search: Option<Search>,
     seed: u64,
+    /// Those that get chaos disks on a clone.
+    claims: BTreeSet<String>,
 }
 
 impl Job<'_> {
     fn needs_clones(&self) -> bool {
-        self.options.clone || self.options.shrink
+        self.options.runs_on_clone() || self.options.shrink
     }
 
     /// Refuses what cannot work. Changes nothing.
@@ -287,9 +332,17 @@ impl Job<'_> {
             ensure!(experiments[..index].iter().all(|earlier| earlier.name != *name), "two experiments have the name {name:?}");
             let restarts_engine = experiment.faults.iter().any(|fault| fault.kind == Kind::EngineRestart);
             ensure!(!(restarts_engine && self.needs_clones()), "cannot run {name} on a clone: engine-restart hits every cluster");
-            run::check_fit(cluster, experiment).await.with_context(|| format!("cannot run {name}"))?;
-            if options.shrink {
-                replay::check(experiment)?;
+            let mut here = experiment.clone();
+            // Only the clone will have the disks for these. A kill needs the same targets.
+            for fault in here.faults.iter_mut().filter(|fault| !self.claims.is_empty() && fault.target().pods().is_some()) {
+                if needs_disk(fault.kind, true) {
+                    fault.kind = Kind::Kill;
+                }
+            }
+            run::check_fit(cluster, &here).await.with_context(|| format!("cannot run {name}"))?;
+            // A run does this itself, but a clone takes a while.
+            if options.runs_on_clone() {
+                Databases::default().check_logins(cluster, experiment).await.with_context(|| format!("cannot run {name}"))?;
             }
         }
         if self.needs_clones() && !options.allow_shared_volumes {
@@ -305,7 +358,7 @@ impl Job<'_> {
         runtime.block_on(self.check())?;
         let verdict = self.run_and_shrink(&Session::open(runtime, cluster, &options.run, self.seed, explainer)?);
         let heal = self.layout.hint("fault heal");
-        if options.clone && options.run.keep {
+        if options.runs_on_clone() && options.run.keep {
             progress(format_args!("the clone stays until the next run or `{heal}`"));
         } else if let Err(error) = clones::remove(&cluster.site.name, &cluster.site.state) {
             progress(format_args!("cannot remove the clone ({error:#}); `{heal}` does it later"));
@@ -314,9 +367,9 @@ impl Job<'_> {
     }
 
     fn run_and_shrink(&self, session: &Session<'_>) -> Result<Verdict> {
-        let clones = if self.needs_clones() { Some(Clones::save(self.cluster, self.layout)?) } else { None };
+        let clones = if self.needs_clones() { Some(Clones::save(self.cluster, self.layout, &self.claims)?) } else { None };
         let all = match &clones {
-            Some(clones) if self.options.clone => self.run_on(session, &clones.fresh(session.runtime)?)?,
+            Some(clones) if self.options.runs_on_clone() => self.run_on(session, &clones.fresh(session.runtime)?)?,
             _ => self.run_on(session, self.cluster)?,
         };
         if let Some(clones) = clones.filter(|_| self.options.shrink) {

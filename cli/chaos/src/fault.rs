@@ -11,7 +11,7 @@ use crate::pods::By;
 use crate::target::{Choice, Target};
 use crate::traffic::{Address, Ports};
 use crate::values::{Amount, Offset, Percent, Span, Time, UNTIL_HEALED, Words, word};
-use crate::yaml::{Invalid, require};
+use crate::yaml::{Invalid, is_default, require};
 
 /// The errors that `api-error` can give.
 const API_ERRORS: [u16; 4] = [409, 429, 500, 503];
@@ -187,17 +187,13 @@ impl Kind {
 }
 
 /// One fault, from the command line or an experiment.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, clap::Args)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 #[serde(deny_unknown_fields)]
 pub struct Fault {
     /// When it starts in an experiment.
     #[arg(skip)]
     #[serde(default, deserialize_with = "crate::values::unlimited")]
     pub at: Span,
-    /// In an experiment: it waits until the faults above it have ended and the checks hold again.
-    #[arg(skip)]
-    #[serde(default, rename = "afterRecovery")]
-    pub after_recovery: bool,
     /// The kind.
     #[arg(value_name = "FAULT")]
     #[serde(rename = "fault")]
@@ -266,6 +262,10 @@ pub struct Fault {
     /// What exec runs in each pod at the end of --for, with `sh -c`.
     #[arg(long, value_name = "COMMAND")]
     pub undo: Option<Words>,
+    /// In an experiment: it waits until the faults above it have ended and the checks hold again.
+    #[arg(skip)]
+    #[serde(default, rename = "afterRecovery", skip_serializing_if = "is_default")]
+    pub after_recovery: bool,
     /// Balsa has drawn it, and the user has not asked for its kind. It is left out if the cluster lacks the means for it.
     #[arg(skip)]
     #[serde(skip)]

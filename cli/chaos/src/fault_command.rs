@@ -1,5 +1,6 @@
 //! The command line of `fault`.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -17,6 +18,7 @@ use crate::pods::{Name, Pick, Pods};
 use crate::run::EngineOptions;
 use crate::target::Target;
 use crate::terminal::{announce, print, print_part, prose, warn_of_no_effect};
+use crate::timetable::Timetable;
 use crate::values::Words;
 use crate::victims::Victims;
 use crate::{exec, injectors, no_effect, report, user_command, workload};
@@ -44,6 +46,9 @@ pub struct FaultOptions {
     /// Only the target's pods in which this command, run with `sh -c`, exits with 0 when the fault starts.
     #[arg(long = "where", value_name = "COMMAND")]
     condition: Option<Words>,
+    /// With --until-healed: create this file as soon as the fault is on all its targets, so that a test can wait for that.
+    #[arg(long, value_name = "PATH", requires = "until_healed")]
+    ready_file: Option<PathBuf>,
     /// Output format.
     #[arg(short, long, global = true, value_enum, default_value = "text")]
     output: Output,
@@ -129,9 +134,26 @@ async fn heal(cluster: &Cluster, output: Output) -> Result<()> {
     undone.map(drop)
 }
 
+/// Returns only with an error.
+async fn create_when_in_place(file: Option<&Path>, timetable: &Timetable) -> anyhow::Error {
+    if let Some(file) = file {
+        while !timetable.has_begun() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        if let Err(error) = std::fs::File::create_new(file) {
+            return anyhow!("cannot create {}: {error}", file.display());
+        }
+    }
+    std::future::pending().await
+}
+
 async fn inject(cluster: &Cluster, fault: &Fault, options: &FaultOptions, heal_command: &str) -> Result<()> {
     let namespace = options.namespace.as_ref().map_or("default", |name| &name.0);
     Victims::check(cluster, namespace, fault).await.map_err(|invalid| anyhow!(invalid.message))?;
+    let ready_file = options.ready_file.as_deref();
+    if let Some(file) = ready_file {
+        ensure!(!file.exists(), "--ready-file: {} exists already", file.display());
+    }
     let clock = Clock::start();
     let shared_engine = options.engine.shared_engine;
     let nemesis =
@@ -142,7 +164,10 @@ async fn inject(cluster: &Cluster, fault: &Fault, options: &FaultOptions, heal_c
     // The other faults need no handler: their injectors heal when this process is gone.
     let interrupt = if fault.kind == Kind::Exec { balsa_process::shutdown::on_signal()? } else { Default::default() };
     let injections = tokio::select! {
+        // A fault that has failed must not get its file.
+        biased;
         injections = interrupt.run_until_cancelled(nemesis.inject(fault, rand::random::<u16>().into(), 0)) => injections,
+        error = create_when_in_place(ready_file, &nemesis.timetable) => return Err(error),
         never = report::countdown(cluster) => match never {},
     };
     exec::stop_commands(cluster).await?;
@@ -151,9 +176,14 @@ async fn inject(cluster: &Cluster, fault: &Fault, options: &FaultOptions, heal_c
         bail!("interrupted");
     };
     print(options.output, &injections, Text::default())?;
-    // There is no verdict here, so a fault that fell short, as after `fault heal`, is no error.
     let has_failed = injections.iter().any(|injection| matches!(injection.effect, Effect::Failed(_)));
     ensure!(!has_failed && injections.iter().any(Injection::is_measured), "{fault} did not take effect");
+    // After `fault heal` it has done what the user wanted.
+    if let Some(shortfall) =
+        injections.iter().filter(|injection| !injection.was_healed).find_map(|injection| injection.shortfall.as_ref())
+    {
+        bail!("{fault} fell short: {shortfall}");
+    }
     announce(clock, format_args!("{}", if fault.is_instant() { "done" } else { "healed" }));
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! The injectors' containers: starts one and reads its replies; lists them; ends them all.
 
+use std::fs::{File, TryLockError};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -25,6 +26,15 @@ const ORDER: &str = "balsa.order";
 /// How much longer than its fault an injector may take.
 pub const GRACE: Duration = Duration::from_secs(120);
 
+/// `heal` removes all that faults have made, so no fault may start meanwhile. They lock a folder that every cluster has, which needs
+/// no right to write. The web page goes on without the lock if it lacks the folder.
+async fn await_turn(cluster: &Cluster, lock: fn(&File) -> Result<(), TryLockError>) -> Option<File> {
+    let folder = File::open(cluster.site.state.join("pki")).ok()?;
+    let is_taken = || matches!(lock(&folder), Err(TryLockError::WouldBlock));
+    retry(GRACE, async || (!is_taken()).then_some(()).context("it is taken")).await.ok()?;
+    Some(folder)
+}
+
 /// A running injector. Dropping it ends the fault.
 pub struct Injector<'a> {
     cluster: &'a Cluster,
@@ -37,6 +47,8 @@ pub struct Injector<'a> {
 
 impl<'a> Injector<'a> {
     pub async fn start(cluster: &'a Cluster, order: &Order) -> Result<Self> {
+        let _turn =
+            if matches!(order.action, Action::Fault(_)) { await_turn(cluster, File::try_lock_shared).await } else { None };
         let session = Self::start_container(cluster, order).await.context("cannot start the injector's container")?;
         let deadline = Instant::now() + order.duration + GRACE;
         Ok(Self { cluster, session, sides: order.sides.clone(), deadline, has_reported: false, is_prolonged: false })
@@ -163,6 +175,7 @@ pub struct Healed {
 
 /// Ends all faults, also those of an injector that was killed.
 pub async fn heal(cluster: &Cluster) -> Result<Healed> {
+    let _turn = await_turn(cluster, File::try_lock).await;
     let ended = active(cluster).await?;
     retry(Duration::from_secs(15), async || {
         let all = injectors(cluster).await?;

@@ -11,6 +11,7 @@
 mod application;
 pub mod archive;
 mod as_written;
+mod claims;
 pub mod clock;
 mod clones;
 pub mod cluster;
@@ -25,6 +26,7 @@ mod history_file;
 pub mod inject;
 mod injectors;
 mod leftovers;
+mod login;
 mod machine;
 pub mod menu;
 mod needs;

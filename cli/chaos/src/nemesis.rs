@@ -43,6 +43,9 @@ const MAX_IN_LABEL: usize = 8;
 #[derive(Debug, Clone, Serialize)]
 pub struct Injection {
     pub kind: Kind,
+    /// See [`Fault::amount`].
+    #[serde(skip)]
+    pub amount: i64,
     /// The fault with the names of its targets.
     pub label: String,
     /// All that it has hit, as `namespace/pod` or a process's name.
@@ -58,6 +61,9 @@ pub struct Injection {
     pub effect: Effect,
     /// How it fell short of what was written, although it took effect.
     pub shortfall: Option<String>,
+    /// The user has healed it before its end.
+    #[serde(skip)]
+    pub was_healed: bool,
     /// When it was to be in place, if it has to overlap with the other faults of that time.
     #[serde(skip)]
     pub planned: Option<Range<Micros>>,
@@ -77,6 +83,7 @@ impl Injection {
         let effect = Effect::Failed("it was healed before it took effect".to_owned());
         Self {
             kind: fault.kind,
+            amount: fault.amount(),
             label: fault.to_string(),
             victims: Vec::new(),
             cut_from: Vec::new(),
@@ -85,6 +92,7 @@ impl Injection {
             in_place: None,
             effect,
             shortfall: None,
+            was_healed: false,
             planned: None,
             is_left_out: false,
             late: 0,
@@ -273,6 +281,10 @@ impl Nemesis<'_> {
                     Reply::InPlace => injection.in_place = Some(self.clock.now()),
                     Reply::Missed(cause) => bail!(Missing(cause)),
                     Reply::Shortfall(text) => injection.shortfall = injection.shortfall.take().or(Some(text)),
+                    Reply::HealedEarly(text) => {
+                        injection.was_healed = true;
+                        injection.shortfall.get_or_insert(text);
+                    }
                     Reply::Victims(names) => {
                         injection.add_targets(&order.sides);
                         injection.add_victims(names);
@@ -346,6 +358,7 @@ impl Nemesis<'_> {
                 && recorded.during(self.cluster, tokio::time::timeout(order.duration, injector.reply())).await.is_ok()
                 && !fault.until_healed
             {
+                injection.was_healed = true;
                 injection.shortfall = Some(format!("it was healed before the end of its {:?}", order.duration));
             }
         }

@@ -79,6 +79,10 @@ pub enum Details {
     PowerLoss(Vec<PodContainer>),
     Requests(Requests),
     Survey(Vec<Question>),
+    /// Stay, so that built-in clients can be started in this container.
+    Clients,
+    /// Be a built-in client of this port in the first target. The first line of the input has the login.
+    Client(u16, balsa_databases::Settings),
     /// Measure how busy the machine is.
     Demand,
     /// Containers, each with a process in it.
@@ -227,6 +231,8 @@ pub enum Reply {
     Missed(String),
     /// How the fault fell short of its order.
     Shortfall(String),
+    /// The same, because the user has healed it.
+    HealedEarly(String),
     /// Pods that it has hit besides its targets.
     Victims(Vec<String>),
     Effect(Effect),

@@ -15,16 +15,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 use rand::SeedableRng as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IteratorRandom as _;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Process, collection, is_running, is_sandbox, label};
 use crate::unsupported::Missing;
 use crate::values::{Percent, Words};
-use crate::yaml::from_text;
+use crate::yaml::{as_text, from_text};
 
 from_text!(Name, Labels, Owner, Pick);
+as_text!(Name, Labels, Owner, Pick);
 
 /// The name of an object or a container. It can stand in a URL's path as it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,6 +60,12 @@ impl FromStr for Labels {
             Ok(_) => Err("the label selector is empty: use one like app=web".to_owned()),
             Err(error) => Err(format!("{text:?} is not a label selector: {}", error.message)),
         }
+    }
+}
+
+impl fmt::Display for Labels {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
     }
 }
 
@@ -167,6 +174,16 @@ impl FromStr for Pick {
     }
 }
 
+impl fmt::Display for Pick {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Number(number) => number.fmt(f),
+            Self::Share(percent) => write!(f, "{percent}%"),
+            Self::All => f.write_str("all"),
+        }
+    }
+}
+
 impl Pick {
     pub fn count(self, of: usize) -> usize {
         match self {
@@ -199,7 +216,7 @@ pub struct Pods {
 }
 
 /// [`Pods`] as a map in an experiment.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Fields {
     pub pod: Option<Name>,
@@ -230,6 +247,19 @@ impl TryFrom<Fields> for Pods {
         match (given.next(), given.next()) {
             (Some(by), None) => Ok(Self { by, namespace, pick, container, condition }),
             _ => Err("name the pods in one way, such as `pod: db-0`, `pods: app=web` or `owner: deployment/web`"),
+        }
+    }
+}
+
+impl From<Pods> for Fields {
+    fn from(Pods { by, namespace, pick, container, condition }: Pods) -> Self {
+        let fields = Self { namespace, pick, container, condition, ..Self::default() };
+        match by {
+            By::Name(name) => Self { pod: Some(name), ..fields },
+            By::Labels(labels) => Self { pods: Some(labels), ..fields },
+            By::Owner(owner) => Self { owner: Some(owner), ..fields },
+            By::Service(name) => Self { service: Some(name), ..fields },
+            By::ServiceAccount(name) => Self { service_account: Some(name), ..fields },
         }
     }
 }

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use balsa_checks::record::{End, Micros, Record};
 use balsa_process::planted::Bug;
-use bollard::models::SystemInfo;
 use clap::Args;
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -19,6 +18,7 @@ use tokio::time::sleep_until;
 use tonic::transport::Channel;
 
 use crate::application::Application;
+use crate::application::builtin::Databases;
 use crate::clock::Clock;
 use crate::cluster::{Cluster, Role, retry, transfer_leadership};
 use crate::experiment::{self, Experiment};
@@ -33,7 +33,7 @@ use crate::values::{MAX_DURATION, micros, word};
 use crate::victims::Victims;
 use crate::workload::proxy::{Lie, Proxy};
 use crate::workload::{self, Workload, audit, pods};
-use crate::{archive, settle};
+use crate::{archive, claims, settle};
 
 #[derive(Args, Debug, Clone)]
 pub struct RunOptions {
@@ -196,7 +196,7 @@ async fn prepare(cluster: &Cluster, namespace: &str, experiment: &Experiment, se
         ensure!(problems.is_empty(), "the workload did not start: {}", problems.join("; "));
         Ok(())
     };
-    retry(experiment.thresholds.converge.0.max(Duration::from_secs(60)), started).await?;
+    retry(experiment.thresholds.converge().max(Duration::from_secs(60)), started).await?;
     check_targets(cluster, experiment, Some(experiment.namespace().unwrap_or(namespace))).await
 }
 
@@ -211,9 +211,11 @@ async fn user_namespaces(cluster: &Cluster) -> Result<Vec<String>> {
     Ok(all)
 }
 
-/// Runs an experiment. The workload's objects stay for the caller to remove. `has_begun` is set before the first fault.
+/// Runs an experiment. The workload's objects and the data in `databases` stay for the caller to remove. `has_begun` is set before
+/// the first fault.
 pub async fn run(
     cluster: &Cluster,
+    databases: &Databases,
     experiment: &Experiment,
     options: &RunOptions,
     seed: u64,
@@ -225,7 +227,7 @@ pub async fn run(
     let namespaces = user_namespaces(cluster).await?;
     move_leader(&cluster.stores, experiment).await?;
     let (clock, evidence) = match experiment.workload() {
-        Some(settings) => with_workload(cluster, &engine, experiment, &settings, options, seed, has_begun).await?,
+        Some(settings) => with_workload(cluster, databases, experiment, &settings, options, seed, has_begun).await?,
         None => {
             ensure!(options.lie.is_none() && options.plant.is_none(), "--lie and --plant need an experiment with a workload");
             let namespace = experiment.namespace().unwrap_or_default();
@@ -234,7 +236,7 @@ pub async fn run(
                 experiment.name, experiment.duration.0
             ));
             let disturbed = Disturbed::default();
-            let application = Application::start(cluster, experiment, &disturbed, seed).await?;
+            let application = Application::start(cluster, databases, experiment, &disturbed, seed).await?;
             has_begun.set(true);
             let (clock, shared_engine) = (Clock::start(), options.engine.shared_engine);
             let nemesis = Nemesis {
@@ -243,7 +245,7 @@ pub async fn run(
                 namespace,
                 shared_engine,
                 disturbed: &disturbed,
-                timetable: Timetable::new(experiment.keep_overlaps),
+                timetable: Timetable::new(experiment.keep_overlaps == Some(true)),
             };
             let phases = async {
                 let injections = inject_all(&nemesis, &application, experiment, seed).await;
@@ -260,7 +262,9 @@ pub async fn run(
             (clock, Evidence { record, injections, application, terms: Vec::new() })
         }
     };
-    let report = Report::judge(experiment, evidence, &namespaces);
+    let not_cut = claims::not_cut(cluster, &evidence.injections).await.filter(|_| !experiment.checks.is_empty());
+    let mut report = Report::judge(experiment, evidence, &namespaces);
+    report.not_checked.splice(..0, not_cut);
     Ok(Report { seconds: began.elapsed().as_secs_f64(), ..report.with_environment(cluster, &engine, clock) })
 }
 
@@ -276,7 +280,7 @@ fn healed(injections: &[Injection]) -> Micros {
 
 async fn with_workload(
     cluster: &Cluster,
-    engine: &SystemInfo,
+    databases: &Databases,
     experiment: &Experiment,
     settings: &experiment::Workload,
     options: &RunOptions,
@@ -293,7 +297,7 @@ async fn with_workload(
     let start = workload::revision(&cluster.stores[0].1).await?;
     prepare(cluster, namespace, experiment, settings).await?;
     let disturbed = &Disturbed::default();
-    let application = Application::start(cluster, experiment, disturbed, seed).await?;
+    let application = Application::start(cluster, databases, experiment, disturbed, seed).await?;
     let restart_counts = if settings.audit { Some(audit::restart_counts(cluster).await?) } else { None };
     let planted = if let Some(bug) = &options.plant { Some(plant(cluster, bug).await?) } else { None };
 
@@ -303,8 +307,14 @@ async fn with_workload(
     let proxy = Proxy::new(clock, options.lie);
     let workload = Workload { cluster, settings, namespace, seed, clock, proxy, record, terms: Mutex::default() };
     let (namespace, shared_engine) = (experiment.namespace().unwrap_or(namespace), options.engine.shared_engine);
-    let nemesis =
-        Nemesis { cluster, clock, namespace, shared_engine, disturbed, timetable: Timetable::new(experiment.keep_overlaps) };
+    let nemesis = Nemesis {
+        cluster,
+        clock,
+        namespace,
+        shared_engine,
+        disturbed,
+        timetable: Timetable::new(experiment.keep_overlaps == Some(true)),
+    };
     let phases = async {
         if settings.pods {
             pods::first_changes(&workload).await?;
@@ -312,11 +322,11 @@ async fn with_workload(
         let injections = tokio::select! {
             injections = inject_all(&nemesis, &application, experiment, seed) => injections,
             never = pods::churn(&workload), if settings.pods => match never {},
-            never = workload::extended::churn(&workload), if settings.extended => match never {},
+            never = workload::extended::churn(&workload), if settings.is_extended() => match never {},
         };
         drop(planted);
         announce(clock, format_args!("all faults are healed; waiting for the cluster to settle"));
-        let settled = settle::settle(&workload, clock.now(), experiment.thresholds.converge.0);
+        let settled = settle::settle(&workload, clock.now(), experiment.thresholds.converge());
         let (end, ()) = tokio::join!(settled, application.recover(clock, healed(&injections)));
         anyhow::Ok((injections, end))
     };
@@ -340,7 +350,7 @@ async fn with_workload(
         changes_missing: changes.as_ref().err().map(|error| format!("{error:#}")),
         changes: changes.unwrap_or_default(),
         skew_millis: skew_millis(experiment),
-        containers_stopped: engine.live_restore_enabled != Some(true) && injections.iter().any(restarted),
+        containers_stopped: injections.iter().any(restarted) && cluster.docker.info().await?.live_restore_enabled != Some(true),
         ..workload.record.into_inner()
     };
     Ok((clock, Evidence { record, injections, application, terms: workload.terms.into_inner() }))

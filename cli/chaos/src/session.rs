@@ -12,6 +12,7 @@ use serde::Serialize;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 
+use crate::application::builtin::Databases;
 use crate::cluster::{Cluster, Site};
 use crate::experiment::Experiment;
 use crate::recorded::RecordedRun;
@@ -89,9 +90,6 @@ pub struct Done {
     #[serde(skip)]
     pub text: Text,
     pub page: PathBuf,
-    /// Why an earlier try did not get as far as its faults.
-    #[serde(skip)]
-    pub failed_start: Option<String>,
     /// Whether it got as far as its faults.
     #[serde(skip)]
     has_begun: bool,
@@ -124,30 +122,40 @@ impl<'a> Session<'a> {
         self.interrupt.is_cancelled()
     }
 
-    /// For an experiment that follows other faults or the start of a clone: the system may need more time before it can begin.
-    pub fn run_with_retries(&self, cluster: &Cluster, experiment: Experiment, seed: u64) -> Result<Done> {
+    /// For an experiment that follows other faults or the start of a clone: the system may need more time before it can begin. If
+    /// those faults may be the cause, a pass after a failed start is undecided.
+    pub fn run_with_retries(&self, cluster: &Cluster, experiment: Experiment, seed: u64, follows_faults: bool) -> Result<Done> {
         let mut done = self.run(cluster, experiment.clone(), seed)?;
         for _ in 0..START_RETRIES {
             if done.has_begun || self.is_interrupted() {
                 break;
             }
             progress(format_args!("{} did not start, and is tried again: {}", experiment.name, done.headline));
-            done = Done { failed_start: Some(done.headline), ..self.run(cluster, experiment.clone(), seed)? };
+            done = self.run_after(cluster, experiment.clone(), seed, follows_faults.then_some(done.headline))?;
         }
         Ok(done)
     }
 
     /// Runs an experiment and saves its report. An experiment that cannot run gets the verdict UNKNOWN.
     pub fn run(&self, cluster: &Cluster, experiment: Experiment, seed: u64) -> Result<Done> {
+        self.run_after(cluster, experiment, seed, None)
+    }
+
+    fn run_after(&self, cluster: &Cluster, experiment: Experiment, seed: u64, failed_start: Option<String>) -> Result<Done> {
         let Self { runtime, explainer, .. } = self;
         let recorded = runtime.block_on(RecordedRun::begin(cluster, &experiment));
         let has_begun = Cell::new(false);
+        let databases = Databases::default();
         let result = runtime.block_on(self.interrupt.run_until_cancelled(async {
             run::check_health(cluster).await?;
             workload::remove(cluster).await?;
             crate::user_command::undo_left(cluster, std::time::Duration::ZERO).await?;
-            run::run(cluster, &experiment, self.options, seed, &has_begun).await
+            run::run(cluster, &databases, &experiment, self.options, seed, &has_begun).await
         }));
+        if let Err(error) = runtime.block_on(databases.tear_down(cluster)) {
+            progress(format_args!("the table or the keys of a built-in client may be left in the database: {error:#}"));
+        }
+        drop(databases);
         if let Err(error) = runtime.block_on(exec::stop_commands(cluster)) {
             progress(format_args!("commands of the checks may still run in their pods: {error:#}"));
         }
@@ -158,6 +166,9 @@ impl<'a> Session<'a> {
             Ok(report) => Report { command: self.command.clone(), ..report },
             Err(error) => Report::not_run(&experiment, &error),
         };
+        if let Some(cause) = failed_start {
+            report.note_failed_start(&cause);
+        }
         if report.verdict != Verdict::Pass && !report.namespaces.is_empty() {
             let unknown = |error| vec![format!("not checked: {error:#}")];
             report.problems = (explainer.problems)(&cluster.site, &report.namespaces).unwrap_or_else(unknown);
@@ -175,7 +186,6 @@ impl<'a> Session<'a> {
             headline: report.headline(),
             text,
             page,
-            failed_start: None,
             has_begun: has_begun.get(),
             report: Report { record: Default::default(), ..report },
         })

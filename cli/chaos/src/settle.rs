@@ -164,7 +164,7 @@ async fn look(workload: &Workload<'_>, since: Timestamp, healthy: &mut Option<i6
     }
     let healthy = *healthy.get_or_insert(workload::revision(&cluster.stores[0].1).await?);
     let (pods, mut problems) = pod_problems(cluster, namespace).await?;
-    if workload.settings.extended && problems.is_empty() {
+    if workload.settings.is_extended() && problems.is_empty() {
         problems = extended::problems(workload, since).await?;
     }
     let newest_pod = pods.iter().filter_map(|pod| pod.metadata.resource_version.as_ref()?.parse().ok()).max().unwrap_or(0);
@@ -188,7 +188,7 @@ async fn final_reads(workload: &Workload<'_>, pods: &[Pod]) -> Result<End> {
     for pod in names(DB) {
         end.logs.insert(format!("{namespace}/{pod}"), workload.log(&pod).await?);
     }
-    if workload.settings.extended {
+    if workload.settings.is_extended() {
         extended::final_reads(workload).await?;
     }
     end.leftovers = crate::leftovers::find(workload, pods).await?;

@@ -9,7 +9,7 @@ use balsa_api::validate::text::label_value_problems;
 use clap::ValueEnum;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::cluster::{Cluster, Process, Role, retry};
 use crate::pods::{By, Fields, Name, Part, Pods};
@@ -86,6 +86,16 @@ impl TryFrom<Fields> for Target {
 impl<'de> Deserialize<'de> for Target {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         crate::yaml::text_or_map::<_, Fields, _>(deserializer)
+    }
+}
+
+/// As text, unless that would lose a part.
+impl Serialize for Target {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Pods(pods) if self.to_string().parse().as_ref() != Ok(self) => Fields::from(pods.clone()).serialize(serializer),
+            _ => serializer.collect_str(self),
+        }
     }
 }
 

@@ -62,6 +62,11 @@ impl Timetable {
         self.events.borrow_mut()[event].actual.get_or_insert(now);
     }
 
+    /// Whether the first fault is on all its targets, or is over.
+    pub fn has_begun(&self) -> bool {
+        self.events.borrow().first().is_some_and(|start| start.actual.is_some())
+    }
+
     /// Whether a fault that is planned for `at` may start.
     pub fn allows(&self, at: Micros, now: Micros) -> bool {
         self.events.borrow().iter().all(|event| event.allows(at, now))

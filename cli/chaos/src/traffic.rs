@@ -5,13 +5,14 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use balsa_api::cidr::{Cidr, Family};
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
-use crate::yaml::from_text;
+use crate::yaml::{as_text, from_text};
 
 const MAX_RANGES: usize = 16;
 
 from_text!(Ports, Address);
+as_text!(Ports, Address);
 
 /// The packets that a network fault hits.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -57,12 +58,6 @@ impl fmt::Display for Ports {
     }
 }
 
-impl Serialize for Ports {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
 /// `10.1.2.3` or `192.168.0.0/16`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Address(Cidr);
@@ -80,12 +75,6 @@ impl FromStr for Address {
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.last_offset() == 0 { self.0.address().fmt(f) } else { self.0.fmt(f) }
-    }
-}
-
-impl Serialize for Address {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Durations, shares and amounts as flags and experiment files write them. Pure.
 
+use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use balsa_api::quantity::Quantity;
 use balsa_checks::record::Micros;
 use clap::ValueEnum;
 
-use crate::yaml::from_text;
+use crate::yaml::{as_text, from_text};
 
 /// The longest fault with a deadline, and the longest experiment.
 pub const MAX_DURATION: Duration = Duration::from_secs(1800);
@@ -17,6 +18,7 @@ const MAX_SIMULATED: Duration = Duration::from_secs(4 * 3600);
 pub const UNTIL_HEALED: Duration = Duration::from_secs(365 * 86_400);
 
 from_text!(Span, Offset, Percent, Share, Amount);
+as_text!(Span, Offset, Percent, Share, Amount);
 
 /// A value as it is typed.
 pub fn word(value: &impl ValueEnum) -> String {
@@ -86,6 +88,16 @@ impl FromStr for Span {
     }
 }
 
+impl fmt::Display for Span {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0.subsec_nanos() {
+            0 => write!(f, "{}s", self.0.as_secs()),
+            nanos if nanos % 1_000_000 == 0 => write!(f, "{}ms", self.0.as_millis()),
+            _ => write!(f, "{}ns", self.0.as_nanos()),
+        }
+    }
+}
+
 /// A duration with a sign, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Offset(pub i64);
@@ -100,6 +112,12 @@ impl FromStr for Offset {
     }
 }
 
+impl fmt::Display for Offset {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", if self.0 < 0 { "-" } else { "" }, Span(Duration::from_millis(self.0.unsigned_abs())))
+    }
+}
+
 /// `20` or `20%`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Percent(pub u8);
@@ -110,6 +128,12 @@ impl FromStr for Percent {
     fn from_str(text: &str) -> Result<Self, String> {
         let number = text.trim_end_matches('%').parse().ok().filter(|number| (1..=100).contains(number));
         number.map(Self).ok_or_else(|| format!("{text:?} is not a whole percentage from 1 to 100"))
+    }
+}
+
+impl fmt::Display for Percent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
     }
 }
 
@@ -127,6 +151,12 @@ impl FromStr for Share {
     }
 }
 
+impl fmt::Display for Share {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}%", f64::from(self.0) / 1e4)
+    }
+}
+
 /// A positive quantity as Kubernetes writes it, in thousandths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Amount(pub u64);
@@ -137,6 +167,12 @@ impl FromStr for Amount {
     fn from_str(text: &str) -> Result<Self, String> {
         let millis = text.parse::<Quantity>().ok().and_then(|quantity| u64::try_from(quantity.millis()).ok());
         millis.filter(|millis| *millis > 0).map(Self).ok_or_else(|| format!("{text:?} is not an amount like 1, 500m or 200Mi"))
+    }
+}
+
+impl fmt::Display for Amount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.is_multiple_of(1000) { (self.0 / 1000).fmt(f) } else { write!(f, "{}m", self.0) }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Reading experiment files so that every error has its field and line.
+//! The YAML of experiments: values as text, and errors that have their field and line.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -140,3 +140,20 @@ macro_rules! from_text {
     )*};
 }
 pub(crate) use from_text;
+
+/// Implements `Serialize` through `Display`.
+macro_rules! as_text {
+    ($($name:ty),*) => {$(
+        impl serde::Serialize for $name {
+            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_str(self)
+            }
+        }
+    )*};
+}
+pub(crate) use as_text;
+
+/// For `skip_serializing_if`.
+pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use anyhow::Result;
 use balsa_chaos::cluster::Role::{self, Apiserver, Controllers, Node, Scheduler, Store};
-use balsa_chaos::experiment::Workload;
+use balsa_chaos::experiment::{Experiment, Thresholds, Workload};
 use balsa_chaos::fault::Fault;
 use balsa_chaos::fault::Kind::{self, *};
 use balsa_chaos::pods::{By, Labels, Pick, Pods};
-use balsa_chaos::search::document::{Document, map};
 use balsa_chaos::search::round::Rng;
 use balsa_chaos::target::{Choice, Target};
 use balsa_chaos::values::{Offset, Percent, Span};
@@ -35,15 +34,18 @@ const LEAST_LIKELY_FAULTS: usize = 6;
 
 /// The text of a seed's experiment. Without a duration, the seed chooses one.
 pub fn source(seed: u64, shape: &Shape, size: Size, duration: Option<Duration>) -> Result<String> {
-    let mut document = Document(map([("description", format!("The faults of seed {seed}.").into())]));
-    // After long faults, back-offs add up to more than the usual minute.
-    document.0["thresholds"]["converge"] = "120s".into();
-    if is_extended(size, duration) {
-        document.0["workload"]["extended"] = true.into();
-    }
+    let workload = is_extended(size, duration).then(|| Workload { extended: Some(true), ..Workload::default() }.into());
     let (duration, faults) = draw(seed, shape, size, duration);
-    document.set_drawn(duration, &faults);
-    Ok(serde_yaml_ng::to_string(&document.0)?)
+    let experiment = Experiment {
+        description: format!("The faults of seed {seed}."),
+        duration: Span(duration),
+        workload,
+        faults,
+        // After long faults, back-offs add up to more than the usual minute.
+        thresholds: Thresholds { converge: Some(span(120_000)), write_outage: None },
+        ..Experiment::default()
+    };
+    experiment.to_yaml()
 }
 
 fn is_extended(size: Size, duration: Option<Duration>) -> bool {
@@ -62,7 +64,7 @@ fn draw(seed: u64, shape: &Shape, size: Size, duration: Option<Duration>) -> (Du
             if size == Size::Large { planner.between(7..=14) } else { 0 }
         }
     };
-    let plan = Plan::draw(seed, size, &Workload { extended: is_extended(size, duration), ..Workload::default() });
+    let plan = Plan::draw(seed, size, &Workload { extended: Some(is_extended(size, duration)), ..Workload::default() });
     planner.turns = plan.turns().map(|turn| turn.at.as_millis() as u64).take_while(|at| at + 5_000 < planner.end).collect();
     if size == Size::Small && duration.is_none() && planner.one_in(2) {
         planner.single_episode();

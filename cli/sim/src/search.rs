@@ -199,7 +199,7 @@ impl Search {
                 last = summary;
             }
             Some(has_failed)
-        })?;
+        });
         let folder = done.folder.as_ref().context("it was not saved")?.join("shrunk");
         let file = folder.join("experiment.yaml");
         let command = self.command(&format!(" run {}", shell_word(&file.to_string_lossy())), run.seed);

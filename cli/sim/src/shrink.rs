@@ -5,10 +5,8 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
 use balsa_chaos::experiment::{EXTENDED_SECONDS, Experiment};
-use balsa_chaos::search::document::{Document, span};
-use balsa_chaos::search::shrink::reduce;
+use balsa_chaos::search::shrink::{reduce, with_faults};
 
 /// Shrinking gives up after about so many runs.
 const MAX_RUNS: usize = 200;
@@ -27,27 +25,21 @@ struct Variant {
 }
 
 impl Variant {
-    fn source(&self, document: &Document, experiment: &Experiment) -> Option<String> {
-        let fault = |index: &usize| {
-            let mut fault = document.0["faults"][index].clone();
-            fault["at"] = span(experiment.faults[*index].at.0 + self.shift);
-            fault
-        };
-        let mut smaller = document.0.clone();
-        smaller["description"] =
-            format!("{} of the {} faults of {}.", self.kept.len(), experiment.faults.len(), experiment.name).into();
-        smaller["faults"] = self.kept.iter().map(fault).collect();
-        smaller["for"] = span(self.duration + self.shift);
-        serde_yaml_ng::to_string(&smaller).ok()
+    fn source(&self, experiment: &Experiment) -> Option<String> {
+        let mut smaller = with_faults(experiment, &self.kept);
+        for fault in &mut smaller.faults {
+            fault.at.0 += self.shift;
+        }
+        smaller.duration.0 = self.duration + self.shift;
+        smaller.to_yaml().ok()
     }
 }
 
 /// Returns the last text for which `fails` was true, or else the experiment's own. `fails` gives `None` to stop.
-pub fn shrink(experiment: &Experiment, fails: &mut dyn FnMut(&str) -> Option<bool>) -> Result<String> {
-    let document = Document(serde_yaml_ng::from_str(&experiment.source)?);
+pub fn shrink(experiment: &Experiment, fails: &mut dyn FnMut(&str) -> Option<bool>) -> String {
     let mut source = experiment.source.clone();
     let mut attempt = |variant: Variant, best: &mut Variant| {
-        let text = variant.source(&document, experiment)?;
+        let text = variant.source(experiment)?;
         let has_failed = fails(&text)?;
         if has_failed {
             source = text;
@@ -72,13 +64,13 @@ pub fn shrink(experiment: &Experiment, fails: &mut dyn FnMut(&str) -> Option<boo
     }
     let ends = best.kept.iter().map(|index| &experiment.faults[*index]).map(|fault| fault.at.0 + fault.span());
     let mut duration = ends.max().unwrap_or_default() + TAIL;
-    if experiment.workload().is_some_and(|workload| workload.extended) {
+    if experiment.workload().is_some_and(|workload| workload.is_extended()) {
         duration = duration.max(Duration::from_secs(EXTENDED_SECONDS));
     }
     if duration < best.duration {
         attempt(Variant { duration, ..best.clone() }, &mut best);
     }
-    Ok(source)
+    source
 }
 
 #[cfg(test)]
@@ -91,7 +83,7 @@ mod tests {
         let read = |source: &str| parse("x", source.as_bytes()).unwrap();
         let times = |source: &str| Vec::from_iter(read(source).faults.iter().map(|fault| fault.at.0.as_millis()));
         let faults = String::from_iter((0..12).map(|second| format!("- {{at: {second}s, fault: kill}}\n")));
-        let source = shrink(&read(&format!("for: 1h\nfaults:\n{faults}")), &mut |source| fails(&times(source))).unwrap();
+        let source = shrink(&read(&format!("for: 1h\nfaults:\n{faults}")), &mut |source| fails(&times(source)));
         (times(&source), read(&source).duration.0.as_millis())
     }
 

@@ -112,10 +112,11 @@ fault heal:
   inherits: [output, cluster, state, config]
   examples: [["", balsa fault heal]]
 chaos:
-  common: [search, clone, dry-run, namespace, for, seed, output, cluster]
+  common: [data, search, clone, dry-run, namespace, for, seed, output, cluster]
   examples:
     - [Test Balsa's control plane for a minute, balsa chaos]
     - [Test your application, balsa chaos deployment/web -n shop]
+    - [Test whether a database loses writes, balsa chaos statefulset/db --data]
     - ["", balsa chaos statefulset/db --search --clone]
 chaos run:
   common: [search, shrink, clone, namespace, seed, report, output, cluster]

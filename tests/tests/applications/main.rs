@@ -4,6 +4,7 @@ mod clients;
 mod data;
 mod finale;
 mod image;
+mod node_ports;
 
 use std::process::Command;
 use std::time::Duration;

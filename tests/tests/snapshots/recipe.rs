@@ -40,7 +40,7 @@ fn each_test_in_pytest_and_in_go_gets_a_fresh_cluster() {
 
     type_in(&laptop, "sh ci.sh");
     let printed = type_in(&laptop, "pytest");
-    assert!(printed.contains("2 passed"), "{printed}");
+    assert!(printed.contains("3 passed"), "{printed}");
 
     // The next job has only the cached file.
     laptop.snapshot(&["delete", &snapshot.name]);

@@ -4,7 +4,10 @@ mod argo_cd;
 #[expect(dead_code, reason = "the suite `elsewhere` uses the rest")]
 #[path = "../elsewhere/bed.rs"]
 mod bed;
+mod clients;
+mod data;
 mod databases;
+mod defects;
 mod gitops;
 mod image;
 mod isolation;

@@ -87,7 +87,7 @@ fn a_database_fails_without_its_sync_and_passes_with_it() {
             "for: 10s\nchecks: [{{name: rows, history: {{pod: db-0, model: set, command: [sh, /scripts/set.sh, {conversion}]}}}}]\n\
              faults: [{{at: 3s, fault: power-loss, target: statefulset/db, for: 2s}}]"
         );
-        Database::start(conversion).0.run_text(&experiment).expect(code, &[text]);
+        Database::start(conversion).0.run_text(&experiment).expect(code, &[text, "power loss on emptyDir own of db-0"]);
     }
 }
 

@@ -143,6 +143,8 @@ fn a_fault_that_is_healed_early_is_no_pass() {
 fn a_fault_on_an_unused_port_is_no_pass() {
     let bench = servers("faults-unused");
     run(&bench, 5, "{fault: partition, target: 'pod:db-0', port: 80, for: 2s}").expect(2, &["its own probes used port 80"]);
+    let alone = bench.cluster.balsa("fault", &["partition", "pod:db-0", "--port=80", "--for=2s", "-n", &bench.namespace.name]);
+    assert!(!alone.success && alone.err.contains("fell short"), "{}", alone.err);
 }
 
 #[test]

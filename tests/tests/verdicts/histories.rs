@@ -88,7 +88,10 @@ fn old_rows_have_to_survive_a_crash() {
     let bench = deploy("old-rows", &[]);
     bench.shell("db-0", "seq 5 | tee /data/sound >/data/forgetful");
     let checks = [(client(ONE, "set", "forgetful"), "had been read were lost: 1 to 5"), (client(ALL, "set", "sound"), "PASS")];
-    judge(&bench, 5, CRASH, &checks).expect(1, &["last read from db-0, db-1"]);
+    let run = judge(&bench, 5, CRASH, &checks);
+    run.expect(1, &["last read from db-0, db-1", "on its victims"]);
+    assert!(run.result["application"][1]["exposure"][0]["onOthers"]["writes"].as_u64() > Some(0));
+    assert!(run.file("check2-history.edn").contains(":process :nemesis"));
 }
 
 #[test]
@@ -154,6 +157,13 @@ fn no_further_fault_replaces_a_database_that_has_not_recovered() {
     let faults = format!("{CRASH}, {{at: 3s, fault: delete, target: {{{ONE}}}, afterRecovery: true}}");
     let run = judge(&bench, 5, &faults, &[(logger("full") + SOON, "failed: no room")]);
     run.expect(1, &["had not recovered from the fault before"]);
+}
+
+#[test]
+fn a_baseline_passes_and_a_client_that_cannot_run_twice_gets_no_reader() {
+    let bench = deploy("baseline", &[]);
+    let run = judge(&bench, 5, "", &[(client(ONE, "set", "single"), "PASS"), (client(ONE, "register", "sound"), "PASS")]);
+    run.expect(0, &["held, without any fault", "the client cannot run twice in a pod", "a loss in the moment before a write"]);
 }
 
 #[test]

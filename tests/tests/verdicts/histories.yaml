@@ -5,6 +5,7 @@ metadata: {name: clients}
 data:
   set: |
     touch /data/$1
+    [ $1 = single ] && exec 9>/own/lock && { flock -n 9 || { echo it runs already; exit 1; }; }
     while read -r line; do
       case $1,$(cat /own/crashed 2>/dev/null),$line in
         dead,yes,*) echo '{"type": "fail", "error": "connection refused"}' ;;

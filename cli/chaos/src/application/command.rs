@@ -197,8 +197,9 @@ impl Command<'_> {
             let mut observed = Observed { measured, cases: runs.len(), ..Observed::default() };
             let Some(run) = failed else {
                 if self.within().is_some() && first > healed + within + SECOND {
-                    observed.caveat =
-                        Some(format!("`within` of {:?}, which first ran {after} after the last fault", self.check.name()));
+                    observed
+                        .caveats
+                        .push(format!("`within` of {:?}, which first ran {after} after the last fault", self.check.name()));
                 }
                 return (observed, excused.map_or(Ok(()), Err));
             };
@@ -274,8 +275,8 @@ impl Command<'_> {
         if checked.is_ok() && self.passed_before > 1 {
             checked = self.at_end(clock, healed, self.within().unwrap_or(WITHIN)).await.1;
         }
-        let caveat = unobserved(&format!("{:?}", self.check.name()), &samples, injections);
-        (Observed { caveat, ..Observed::of_requests(samples, self.end.get()) }, checked)
+        let caveats = Vec::from_iter(unobserved(&format!("{:?}", self.check.name()), &samples, injections));
+        (Observed { caveats, ..Observed::of_requests(samples, self.end.get()) }, checked)
     }
 }
 
@@ -302,9 +303,9 @@ impl Monitor for Command<'_> {
         }
     }
 
-    fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Option<Judgement> {
+    fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Judgement {
         self.is_awaited.set(true);
-        Some(self.judge(clock, healed, is_between_faults))
+        self.judge(clock, healed, is_between_faults)
     }
 
     async fn finish(&self, clock: Clock, healed: Micros, injections: &[Injection]) -> (Observed, Checked) {
@@ -319,14 +320,14 @@ impl Monitor for Command<'_> {
                 // The exit of a deleted pod may come after `within`, and gets that time again.
                 let terminated_for = self.tracker.deletions().last_exit(healed, clock.now()).saturating_sub(healed);
                 let (last, checked) = self.at_end(clock, healed, terminated_for + within).await;
-                (Observed { caveat: early.caveat, ..last }, checked)
+                (Observed { caveats: early.caveats, ..last }, checked)
             }
             Some(failed) => failed,
         };
         if !self.failed_before.is_empty() {
             let pods =
                 format!("{:?} in {}, where it failed before the first fault", self.check.name(), self.failed_before.join(", "));
-            observed.caveat = Some(observed.caveat.take().into_iter().chain([pods]).collect::<Vec<_>>().join("; "));
+            observed.caveats.push(pods);
         }
         if let Trace::Samples(samples) = &observed.trace
             && self.is_during()

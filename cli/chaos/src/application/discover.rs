@@ -1,20 +1,26 @@
 //! The experiment for `balsa chaos deployment/web`: checks for the workload's Services, and the faults that are safe for its data.
 
-use std::fmt::Write as _;
 use std::str::FromStr;
+use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use balsa_checks::record::SECOND;
 use k8s_openapi::api::core::v1::{Pod, Service};
 
+use super::data;
 use super::ports::{self, Planned, Rank};
 use super::workloads::{self, Workload};
+use crate::claims::Claims;
 use crate::cluster::{Cluster, Role};
-use crate::experiment::{Advice, Experiment, MAX_CHECKS, NotTried};
+use crate::experiment::check::{Check, Expect};
+use crate::experiment::{Experiment, MAX_CHECKS};
+use crate::fault::{Fault, Kind};
 use crate::injectors::Injector;
 use crate::order::{Action, Details, Order, Reply};
-use crate::pods::{Name, Owner, is_headless, service_selects};
+use crate::pods::{By, Name, Owner, Pick, Pods, is_headless, service_selects};
 use crate::request::Surveyed;
+use crate::target::Target;
+use crate::values::{Share, Span};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
@@ -96,23 +102,25 @@ fn generate(name: &str, namespace: &str, workloads: &[Workload], ports: Ports, a
     let mut not_tried = Vec::new();
     let mut risks = Vec::new();
     let mut unchecked = ports.unchecked;
-    let mut checks = String::new();
-    let mut faults = String::new();
+    let mut checks = Vec::new();
+    let mut faults = Vec::new();
+    let seconds = |seconds| Span(Duration::from_secs(seconds));
     let mut at = 2;
     for (planned, found) in ports.planned.iter().zip(&ports.surveyed) {
-        match planned.line(found) {
-            Ok(line) => {
-                writeln!(checks, "  - name: {} answers\n    {line}", planned.label)?;
-                writeln!(checks, "    expect: {{success: 95%, longestOutage: 2s}}")?;
-            }
+        let expect = Expect { success: Some(Share(950_000)), longest_outage: Some(seconds(2)), ..Expect::default() };
+        match planned.check(found) {
+            Ok(check) => checks.push(Check { expect, ..check }),
             Err(reason) => unchecked.push(format!("{} ({reason})", planned.label)),
         }
     }
     // The readiness of one workload may depend on another.
-    let within = workloads.iter().map(|workload| workload.time_to_recover.div_ceil(SECOND)).max().unwrap_or(0);
+    let within = workloads.iter().map(|workload| seconds(workload.time_to_recover.div_ceil(SECOND))).max_by_key(|span| span.0);
     for workload in workloads {
         let owner = &workload.owner;
-        writeln!(checks, "  - ready: {owner}\n    expect: {{within: {within}s}}")?;
+        let expect = Expect { within, pods: workload.active, ..Expect::default() };
+        checks.push(Check { ready: Some(owner.clone()), expect, ..Check::default() });
+        unchecked
+            .extend(workload.active.map(|_| format!("the pods of {owner} that are not ready, which are taken for standbys")));
         let left_out = workload.unsafe_deletion().filter(|_| !allows_two_writers);
         risks.extend(workload.risks(namespace, left_out.is_none()));
         let deletions = match left_out {
@@ -121,35 +129,37 @@ fn generate(name: &str, namespace: &str, workloads: &[Workload], ports: Ports, a
             None => 1,
         };
         not_tried.extend(left_out);
-        let others = [("kill", "", 12), ("pause", ", for: 8s", 14)];
-        for (kind, options, time) in std::iter::repeat_n(("delete", "", 10), deletions).chain(others) {
-            let waits = if faults.is_empty() { "" } else { ", afterRecovery: true" };
-            writeln!(faults, "  - {{at: {at}s, fault: {kind}, target: {{owner: {owner}, pick: 1}}{options}{waits}}}")?;
+        let target = Some(Target::Pods(Pods { pick: Some(Pick::Number(1)), ..Pods::all(By::Owner(owner.clone())) }));
+        let others = [(Kind::Kill, None, 12), (Kind::Pause, Some(seconds(8)), 14)];
+        for (kind, duration, time) in std::iter::repeat_n((Kind::Delete, None, 10), deletions).chain(others) {
+            let after_recovery = !faults.is_empty();
+            faults.push(Fault { at: seconds(at), kind, target: target.clone(), duration, after_recovery, ..Fault::default() });
             at += time;
         }
     }
     let deletes = not_tried.len() < workloads.len();
     let description = if deletes { "A pod is deleted, one crashes, and one hangs." } else { "A pod crashes, and one hangs." };
-    let comments = comments(&risks, &not_tried, &unchecked);
-    let text =
-        format!("{comments}description: {description}\nnamespace: {namespace}\nfor: {at}s\nchecks:\n{checks}faults:\n{faults}");
-    Ok(Experiment { risks, not_tried, unchecked, ..Experiment::parse(name, text.as_bytes())? })
+    let experiment = Experiment {
+        name: name.to_owned(),
+        description: description.to_owned(),
+        namespace: Some(Name(namespace.to_owned())),
+        duration: seconds(at),
+        checks,
+        faults,
+        risks,
+        not_tried,
+        unchecked,
+        ..Experiment::default()
+    };
+    experiment.written()
 }
 
-/// These stand above the experiment, so that they are read before the first fault.
-fn comments(risks: &[Advice], not_tried: &[NotTried], unchecked: &[String]) -> String {
-    let risks = risks.iter().map(|risk| format!("# Warning: {}: {}.\n", risk.workload, risk.finding));
-    let not_tried = not_tried.iter().map(|fault| format!("# Not tried: {}: {}.\n", fault.label(), fault.reason));
-    risks.chain(not_tried).chain(unchecked.iter().map(|what| format!("# Not checked: {what}.\n"))).collect()
-}
-
-/// Changes nothing, but sends a few requests to the pods.
-pub async fn experiment(
+/// The name for its experiment, its namespace, and its workloads with pods.
+async fn find<'a>(
     cluster: &Cluster,
-    subject: &Subject,
-    namespace: Option<&Name>,
-    allows_two_writers: bool,
-) -> Result<Experiment> {
+    subject: &'a Subject,
+    namespace: Option<&'a Name>,
+) -> Result<(&'a Name, &'a str, Vec<Workload>)> {
     let (name, namespace) = match subject {
         Subject::Namespace(name) => (name, name.0.as_str()),
         Subject::Workload(owner) => (&owner.name, namespace.map_or("default", |name| &name.0)),
@@ -164,6 +174,38 @@ pub async fn experiment(
     }
     workloads.retain(|workload| workload.replicas != Some(0));
     ensure!(!workloads.is_empty(), "namespace {namespace} has no such Deployment, StatefulSet or DaemonSet with pods");
+    Ok((name, namespace, workloads))
+}
+
+/// The experiment of `--data`. `no_disks` says why a clone, if there is to be one, cannot give its claims chaos disks.
+pub async fn for_data(
+    cluster: &Cluster,
+    subject: &Subject,
+    namespace: Option<&Name>,
+    no_disks: Option<&str>,
+) -> Result<Experiment> {
+    let (_, namespace, workloads) = find(cluster, subject, namespace).await?;
+    let workload = &workloads[0];
+    let pods = Pods::all(By::Owner(workload.owner.clone())).select(cluster, namespace).await?;
+    let claims = Claims::of(cluster).await?;
+    let no_power_loss = if claims.can_lose_power(&pods, no_disks.is_none()) {
+        None
+    } else if claims.can_lose_power(&pods, true) {
+        no_disks
+    } else {
+        Some("its pods have no claim of a node-local class, which could lose power")
+    };
+    data::experiment(workload, namespace, no_power_loss)
+}
+
+/// Changes nothing, but sends a few requests to the pods.
+pub async fn experiment(
+    cluster: &Cluster,
+    subject: &Subject,
+    namespace: Option<&Name>,
+    allows_two_writers: bool,
+) -> Result<Experiment> {
+    let (name, namespace, workloads) = find(cluster, subject, namespace).await?;
     let ports = Ports::plan(&workloads, &cluster.list(namespace).await?, &cluster.list(namespace).await?)?;
     generate(&name.0, namespace, &workloads, ports.survey(cluster).await?, allows_two_writers)
 }
@@ -174,7 +216,7 @@ mod tests {
 
     use super::super::workloads::samples::{claim, with_volume};
     use super::*;
-    use crate::fault::Kind;
+    use crate::experiment::NotTried;
 
     #[test]
     fn every_port_of_its_own_services_is_checked_or_named() {

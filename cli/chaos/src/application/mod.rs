@@ -1,9 +1,12 @@
 //! The checks of a user's application: each is confirmed before the first fault, watched during the run, and judged at its end.
 
 pub mod advice;
+pub mod builtin;
 mod command;
+mod data;
 mod deletions;
 pub mod discover;
+mod exposure;
 pub mod harm;
 mod history;
 pub mod lanes;
@@ -38,7 +41,10 @@ use crate::experiment::Advice;
 use crate::experiment::Experiment;
 use crate::experiment::check::Check;
 use crate::nemesis::{Disturbed, Injection};
+use crate::values::micros;
 use crate::yaml::Invalid;
+use builtin::Databases;
+use exposure::unobserved;
 use lanes::Lane;
 use recovery::{Judgement, Recovered};
 use tracker::Tracker;
@@ -51,6 +57,7 @@ const POLL: Duration = Duration::from_millis(200);
 
 /// What a check recorded, for the report's pictures and files.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::large_enum_variant, reason = "a run has one for each check")]
 pub enum Trace {
     #[default]
     None,
@@ -74,13 +81,16 @@ pub struct Observed {
     /// The most frequent errors of a history's clients.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<ClientError>,
+    /// What a history has tried during each fault.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exposure: Vec<exposure::Met>,
     /// Whether a history has missed a time limit.
     #[serde(skip)]
     pub is_late: bool,
     pub advice: Vec<Advice>,
     /// What its verdict does not cover.
     #[serde(skip)]
-    pub caveat: Option<String>,
+    pub caveats: Vec<String>,
     #[serde(skip)]
     pub trace: Trace,
     #[serde(skip)]
@@ -110,20 +120,15 @@ impl Observed {
     }
 }
 
-/// The caveat if a check made no attempt while a fault lasted, as when its own pod was the victim.
-fn unobserved(what: &str, samples: &[Sample], injections: &[Injection]) -> Option<String> {
-    let mut lasting = injections.iter().filter(|fault| fault.is_measured() && fault.to > fault.from + AFTERMATH);
-    let missed =
-        lasting.find(|fault| samples.iter().all(|sample| sample.at > fault.to || sample.at + sample.took < fault.from))?;
-    Some(format!("{what} during {}, in which the check made no attempt", missed.label))
-}
-
 #[derive(Clone, Copy)]
 struct Context<'a> {
     cluster: &'a Cluster,
     namespace: &'a str,
     disturbed: &'a Disturbed,
+    databases: &'a Databases,
     seed: u64,
+    /// When the first fault is due; without any, the end of the experiment.
+    first_fault: Micros,
 }
 
 /// A check that has held before the first fault. `healed` is the end of the last one.
@@ -137,15 +142,18 @@ trait Monitor {
         await_recovery(clock, healed, 0, || true).await;
     }
 
-    /// After [`Self::recover`], for a check without a [`Self::recovery`]: whether it has seen that the application stays broken.
+    /// Whether [`Self::recover`] is needed between two faults too.
+    fn waits_between_faults(&self) -> bool {
+        false
+    }
+
+    /// After such a wait: whether it has seen that the application stays broken.
     fn has_failed(&self) -> bool {
         false
     }
 
     /// What it would say now about the recovery. The run goes on until that is final for all checks at once.
-    fn recovery(&self, _clock: Clock, _healed: Micros, _is_between_faults: bool) -> Option<Judgement> {
-        None
-    }
+    fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Judgement;
 
     async fn finish(&self, clock: Clock, healed: Micros, injections: &[Injection]) -> (Observed, Checked);
 }
@@ -183,8 +191,16 @@ async fn start<'a>(
 
 impl<'a> Application<'a> {
     /// Fails unless every check holds.
-    pub async fn start(cluster: &'a Cluster, experiment: &'a Experiment, disturbed: &'a Disturbed, seed: u64) -> Result<Self> {
-        let context = Context { cluster, namespace: experiment.namespace().unwrap_or_default(), disturbed, seed };
+    pub async fn start(
+        cluster: &'a Cluster,
+        databases: &'a Databases,
+        experiment: &'a Experiment,
+        disturbed: &'a Disturbed,
+        seed: u64,
+    ) -> Result<Self> {
+        let first_fault = micros(experiment.faults.iter().map(|fault| fault.at.0).min().unwrap_or(experiment.duration.0));
+        let namespace = experiment.namespace().unwrap_or_default();
+        let context = Context { cluster, namespace, disturbed, databases, seed, first_fault };
         let tracker = &Rc::new(Tracker::new(cluster, experiment).await?);
         let started = experiment.checks.iter().enumerate().map(|(index, check)| async move {
             let refuse = |error: anyhow::Error| {
@@ -217,7 +233,7 @@ impl<'a> Application<'a> {
     /// Whether all checks have seen a recovery, once they can tell.
     async fn await_judgements(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> bool {
         loop {
-            let all = self.monitors.iter().filter_map(|(_, monitor)| monitor.recovery(clock, healed, is_between_faults));
+            let all = self.monitors.iter().map(|(_, monitor)| monitor.recovery(clock, healed, is_between_faults));
             let all: Vec<Judgement> = all.collect();
             if all.iter().all(|judgement| judgement.is_final) {
                 return all.iter().all(|judgement| judgement.result.is_ok());
@@ -233,7 +249,7 @@ impl<'a> Application<'a> {
 
     /// Waits before a fault with `afterRecovery`; false if the application has not recovered in its time.
     pub async fn recovers_between_faults(&self, clock: Clock, healed: Micros) -> bool {
-        let others = self.monitors.iter().filter(|(_, monitor)| monitor.recovery(clock, healed, true).is_none());
+        let others = self.monitors.iter().filter(|(_, monitor)| monitor.waits_between_faults());
         join_all(others.map(|(_, monitor)| monitor.recover(clock, healed))).await;
         let has_failed = self.monitors.iter().any(|(_, monitor)| monitor.has_failed());
         !has_failed && self.await_judgements(clock, healed, true).await

@@ -1,15 +1,17 @@
 //! The check for one port of a Service, from the workload's specification and from the answers before any fault. Pure.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Pod, Probe, Service, ServicePort};
-use serde_json::{Value, json};
 
 use super::advice::{number, serving, target_port};
 use super::requests::{address, selected};
 use super::workloads::Workload;
-use crate::pods::is_headless;
+use crate::experiment::check::{Check, Requests, Statuses};
+use crate::pods::{Name, is_headless};
 use crate::request::{Answer, Protocol, Question, Request, Surveyed};
+use crate::values::Span;
 
 /// Ports on which a server without other signs is taken to speak HTTP.
 const HTTP_PORTS: [i32; 7] = [80, 3000, 5000, 8000, 8080, 8081, 8888];
@@ -142,23 +144,19 @@ fn constant_start(answers: &[Answer]) -> &str {
     first.body[..end].trim_end()
 }
 
-/// The fields that expect these HTTP answers again.
-fn expected(answers: &[Answer]) -> Vec<String> {
+/// The statuses and the pattern of the body that expect these HTTP answers again.
+fn expected(answers: &[Answer]) -> (Option<Statuses>, Option<String>) {
     let statuses = || answers.iter().filter_map(|answer| answer.status);
     // With a server error, or an error of some pods, the check does not hold before the first fault, and says so.
-    let Some(lowest) = statuses().min().filter(|status| *status < 500) else { return Vec::new() };
+    let Some(lowest) = statuses().min().filter(|status| *status < 500) else { return (None, None) };
     let highest = statuses().filter(|status| *status < 400).max().unwrap_or(lowest);
-    let mut fields = vec![if lowest == highest { format!("status: {lowest}") } else { format!("status: {lowest}-{highest}") }];
     let start = constant_start(answers);
-    if highest < 300 && !start.is_empty() {
-        fields.push(format!("bodyMatches: {}", json!(format!("^{}", regex::escape(start)))));
-    }
-    fields
+    (Some(Statuses([lowest, highest])), (highest < 300 && !start.is_empty()).then(|| format!("^{}", regex::escape(start))))
 }
 
 impl Planned {
-    /// Its line in the experiment, or why it has none.
-    pub fn line(&self, found: &Surveyed) -> Result<String, &'static str> {
+    /// Its check without limits, or why it has none.
+    pub fn check(&self, found: &Surveyed) -> Result<Check, &'static str> {
         let is_served = !found.answers.is_empty() && found.answers.iter().all(|answer| answer.status < Some(400));
         if self.rank == Rank::FrontPage && !is_served {
             return Err("it has no page there");
@@ -167,40 +165,34 @@ impl Planned {
         if self.is_headless && self.rank == Rank::OtherPort && (1..self.question.addresses.len()).contains(&found.open) {
             return Err("only some pods listen there");
         }
-        let mut fields = vec![format!("service: {}", self.service), format!("port: {}", self.port)];
         // A server may use a kind of key that the TLS library lacks, such as P-521.
         let declared = self.question.candidates.first().filter(|request| self.is_declared && !(request.tls && found.open > 0));
         let request = found.answered.as_ref().or(declared);
-        if request.is_some_and(|request| request.tls) {
-            fields.push("tls: true".to_owned());
-        }
-        let kind = match request.map(|request| &request.protocol) {
-            None | Some(Protocol::Tcp) => "tcp",
-            Some(Protocol::Grpc { health }) => {
-                fields.extend(health.as_deref().map(|health| format!("health: {}", Value::from(health))));
-                "grpc"
-            }
-            Some(Protocol::Http { path, headers }) => {
-                fields.push(format!("path: {}", json!(path)));
-                if !headers.is_empty() {
-                    fields.push(format!("headers: {}", json!(headers)));
-                }
-                fields.extend(expected(&found.answers));
-                "http"
-            }
-        };
+        let tls = request.is_some_and(|request| request.tls);
+        let mut requests = Requests { port: self.port.try_into().ok(), tls, ..Requests::to(Name(self.service.clone())) };
         let quickest = found.answers.iter().map(|answer| answer.took).min().unwrap_or_default();
         // A slow page gets more time, and fewer requests, which could overload it.
         if quickest.as_millis() > 100 {
-            fields.push(format!("every: {}ms", (2 * quickest.as_millis()).next_multiple_of(100).min(1000)));
-            fields.push(format!("timeout: {}s", ((3 * quickest).as_secs() + 1).max(self.timeout).min(10)));
+            requests.every = Some(Span(Duration::from_millis((2 * quickest.as_millis()).next_multiple_of(100).min(1000) as u64)));
+            requests.timeout = Some(Span(Duration::from_secs(((3 * quickest).as_secs() + 1).max(self.timeout).min(10))));
         }
-        Ok(format!("{kind}: {{{}}}", fields.join(", ")))
+        let check = Check { name: Some(format!("{} answers", self.label)), ..Check::default() };
+        Ok(match request.map(|request| request.protocol.clone()) {
+            None | Some(Protocol::Tcp) => Check { tcp: Some(requests), ..check },
+            Some(Protocol::Grpc { health }) => Check { grpc: Some(Requests { health, ..requests }), ..check },
+            Some(Protocol::Http { path, headers }) => {
+                let (status, body_matches) = expected(&found.answers);
+                let headers = Some(headers).filter(|headers| !headers.is_empty());
+                Check { http: Some(Requests { path: Some(path), headers, status, body_matches, ..requests }), ..check }
+            }
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::super::workloads::samples::{claim, pod, with_volume};
     use super::*;
 
@@ -217,14 +209,16 @@ mod tests {
     fn lines(probe: Value, ports: Value) -> Vec<String> {
         let container = json!({"name": "a", "ports": [{"name": "web", "containerPort": 9000}], "readinessProbe": probe});
         let workload = with_volume("deployment", json!({"emptyDir": {}}), pod(json!({"containers": [container]})));
-        let line = |planned: &Planned| {
-            planned.line(&Surveyed {
+        let check = |planned: &Planned| {
+            planned.check(&Surveyed {
                 open: 1,
                 answered: planned.question.candidates.first().cloned(),
                 answers: answers(&[(200, "")]),
             })
         };
-        planned(&workload, ports).iter().flat_map(line).collect()
+        let checks = planned(&workload, ports).iter().flat_map(check).collect();
+        let text = crate::experiment::Experiment { checks, ..Default::default() }.to_yaml().unwrap();
+        text.lines().filter_map(|line| line.strip_prefix("    ")).map(str::to_owned).collect()
     }
 
     #[test]
@@ -234,9 +228,9 @@ mod tests {
         let expected = [
             "tcp: {service: s, port: 5432}",
             "grpc: {service: s, port: 8080}",
-            r#"http: {service: s, port: 80, path: "/", status: 200}"#,
-            r#"http: {service: s, port: 1, tls: true, path: "/ok?a={b}", status: 200}"#,
-            r#"http: {service: s, port: 1, tls: true, path: "/", status: 200}"#,
+            "http: {service: s, port: 80, path: /, status: 200}",
+            r#"http: {service: s, port: 1, path: "/ok?a={b}", status: 200, tls: true}"#,
+            "http: {service: s, port: 1, path: /, status: 200, tls: true}",
         ];
         assert_eq!(lines(json!({"httpGet": {"path": "/ok?a={b}", "port": 9000, "scheme": "HTTPS"}}), ports), expected);
         assert_eq!(lines(json!({"grpc": {"port": 80}}), json!([{"port": 80}])), [r#"grpc: {service: s, port: 80, health: ""}"#]);
@@ -250,13 +244,16 @@ mod tests {
 
     #[test]
     fn only_the_constant_part_of_the_answers_is_expected_again() {
-        let fields = |all: &[(u16, &str)]| expected(&answers(all)).join(", ");
-        assert_eq!(fields(&[(200, "ok\n")]), r#"status: 200, bodyMatches: "^ok""#);
-        assert_eq!(fields(&[(200, "I am web-abc")]), r#"status: 200, bodyMatches: "^I am""#);
-        assert_eq!(fields(&[(200, "id ab12")]), r#"status: 200, bodyMatches: "^id""#);
-        assert_eq!(fields(&[(200, "primary"), (200, "proxy")]), "status: 200");
-        assert_eq!(fields(&[(200, ""), (302, ""), (404, "")]), "status: 200-302");
-        assert_eq!(fields(&[(404, "nothing")]), "status: 404");
+        let fields = |all: &[(u16, &str)]| {
+            let (status, body) = expected(&answers(all));
+            Vec::from_iter(status.map(|status| status.to_string()).into_iter().chain(body)).join(" ")
+        };
+        assert_eq!(fields(&[(200, "ok\n")]), "200 ^ok");
+        assert_eq!(fields(&[(200, "I am web-abc")]), "200 ^I am");
+        assert_eq!(fields(&[(200, "id ab12")]), "200 ^id");
+        assert_eq!(fields(&[(200, "primary"), (200, "proxy")]), "200");
+        assert_eq!(fields(&[(200, ""), (302, ""), (404, "")]), "200-302");
+        assert_eq!(fields(&[(404, "nothing")]), "404");
         assert_eq!(fields(&[(500, "error")]), "");
     }
 }

@@ -24,15 +24,18 @@ pub struct Ready<'a> {
     context: Context<'a>,
     tracker: Rc<Tracker<'a>>,
     owner: &'a Owner,
+    /// How many have to be ready, if not all.
+    least: Option<u16>,
     /// When each look began, and the numbers of ready and wanted pods.
     looks: RefCell<Vec<(Micros, [usize; 2])>>,
     recovery: RefCell<Recovery>,
 }
 
 /// Its pods, and how many it should have. A workload that has been scaled to 0 does not count as ready.
-async fn look(Context { cluster, namespace, .. }: Context<'_>, owner: &Owner) -> Result<(Vec<Pod>, usize)> {
+async fn look(Context { cluster, namespace, .. }: Context<'_>, owner: &Owner, least: Option<u16>) -> Result<(Vec<Pod>, usize)> {
     let object = owner.get(cluster, namespace).await?;
     let wanted = object["spec"]["replicas"].as_u64().or_else(|| object["status"]["desiredNumberScheduled"].as_u64());
+    let wanted = least.map(u64::from).or(wanted);
     let pods = Pods::all(By::Owner(owner.clone())).select(cluster, namespace).await?;
     Ok((pods, usize::try_from(wanted.unwrap_or(1))?.max(1)))
 }
@@ -43,15 +46,16 @@ pub(super) async fn start<'a>(
     check: &Check,
     owner: &'a Owner,
 ) -> Result<Ready<'a>> {
-    look(context, owner).await?;
+    let least = check.expect.pods;
+    look(context, owner, least).await?;
     let steady = async || {
-        let (pods, wanted) = look(context, owner).await?;
+        let (pods, wanted) = look(context, owner, least).await?;
         let ready = pods.iter().filter(is_ready).count();
         ensure!(ready >= wanted, "{ready} of {wanted} pods are ready");
         Ok(pods)
     };
     let recovery = Recovery::new(&check.expect, time_to_recover(&retry(STEADY, steady).await?));
-    Ok(Ready { context, tracker, owner, looks: RefCell::default(), recovery: recovery.into() })
+    Ok(Ready { context, tracker, owner, least, looks: RefCell::default(), recovery: recovery.into() })
 }
 
 impl Ready<'_> {
@@ -66,7 +70,7 @@ impl Monitor for Ready<'_> {
         let mut replicas = Replicas::default();
         loop {
             let at = clock.now();
-            if let Ok((pods, wanted)) = look(self.context, self.owner).await {
+            if let Ok((pods, wanted)) = look(self.context, self.owner, self.least).await {
                 self.looks.borrow_mut().push((at, [pods.iter().filter(is_ready).count(), wanted]));
                 match replicas.look(at, &pods, wanted, self.tracker.is_ready_except(&pods)) {
                     Some(trouble) => self.recovery.borrow_mut().failed(trouble),
@@ -78,8 +82,8 @@ impl Monitor for Ready<'_> {
         }
     }
 
-    fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Option<Judgement> {
-        Some(self.judge(clock, healed, is_between_faults))
+    fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Judgement {
+        self.judge(clock, healed, is_between_faults)
     }
 
     async fn finish(&self, clock: Clock, healed: Micros, _: &[Injection]) -> (Observed, Checked) {

@@ -17,7 +17,7 @@ use crate::values::micros;
 pub const WITHIN: Micros = 60 * SECOND;
 /// The defaults of `stableFor`: after a pod has started or was not ready, after requests have failed, and after any fault.
 pub const AFTER_START: Micros = 20 * SECOND;
-const AFTER_FAILURES: Micros = 10 * SECOND;
+pub const AFTER_FAILURES: Micros = 10 * SECOND;
 const AFTER_FAULT: Micros = 5 * SECOND;
 /// Takes the place of `stableFor` before a fault with `afterRecovery`.
 const BETWEEN_FAULTS: Micros = 3 * SECOND;

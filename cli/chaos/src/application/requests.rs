@@ -321,7 +321,7 @@ impl Requests<'_> {
         matches!(fault.kind, Kind::Pause | Kind::Kill | Kind::PowerLoss) && has_no_spare
     }
 
-    fn caveat(&self, samples: &[Sample], injections: &[Injection]) -> Option<String> {
+    fn caveats(&self, samples: &[Sample], injections: &[Injection]) -> Vec<String> {
         let service = &self.wanted.service;
         let request = &self.route.request;
         let mut caveats = Vec::from_iter(unobserved(&format!("service/{service}"), samples, injections));
@@ -331,7 +331,7 @@ impl Requests<'_> {
                 caveats.push("the pause, since the kernel accepts connections for a frozen pod".to_owned());
             }
         }
-        Some(caveats.join("; ")).filter(|text| !text.is_empty())
+        caveats
     }
 }
 
@@ -348,8 +348,8 @@ impl Monitor for Requests<'_> {
         self.end.set(clock.now().max(healed + AFTERMATH));
     }
 
-    fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Option<Judgement> {
-        Some(self.judge(clock, healed, is_between_faults))
+    fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Judgement {
+        self.judge(clock, healed, is_between_faults)
     }
 
     async fn finish(&self, clock: Clock, healed: Micros, injections: &[Injection]) -> (Observed, Checked) {
@@ -373,7 +373,7 @@ impl Monitor for Requests<'_> {
         let recovered = self.judge(clock, healed, false).result;
         let recovered = recovered.and_then(|recovered| self.tracker.confirm(recovered, &samples, injections, healed));
         let observed =
-            Observed { advice, caveat: self.caveat(&samples, injections), ..Observed::of_requests(samples, self.end.get()) };
+            Observed { advice, caveats: self.caveats(&samples, injections), ..Observed::of_requests(samples, self.end.get()) };
         let what = format!("the Service and {} answered", counted(self.backends().len(), "pod"));
         observed.with_recovery(checked, recovered, &what)
     }

@@ -8,7 +8,7 @@ use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod, PodSpec, PodTemplateSpec};
 use serde_json::Value;
 
-use super::replicas::time_to_recover;
+use super::replicas::{containers, is_serving, time_to_recover};
 use super::storage::Storage;
 use crate::cluster::{Cluster, collection};
 use crate::pods::{Name, Owner};
@@ -27,6 +27,8 @@ pub struct Workload {
     pub autoscaler: Option<HorizontalPodAutoscaler>,
     /// The time to allow for the replacement of one of its pods.
     pub time_to_recover: Micros,
+    /// How many of its pods are ready, if the others seem to be standbys.
+    pub active: Option<u16>,
 }
 
 impl Workload {
@@ -60,6 +62,7 @@ impl Workload {
             has_no_grace,
             autoscaler: autoscaler.cloned(),
             time_to_recover: time_to_recover(pods),
+            active: active(pods),
         })
     }
 
@@ -75,6 +78,18 @@ impl Workload {
     pub fn kubectl(&self, namespace: &str, verb: &str, rest: &str) -> String {
         format!("kubectl -n {namespace} {verb} {} {rest}", self.owner)
     }
+}
+
+/// A standby is not ready, although its containers run and have passed their startup probes.
+fn active(pods: &[Pod]) -> Option<u16> {
+    let has_started = |pod: &Pod| {
+        let mut own =
+            containers(pod).filter(|status| status.state.as_ref().is_none_or(|state| state.terminated.is_none())).peekable();
+        pod.metadata.deletion_timestamp.is_none() && own.peek().is_some() && own.all(|status| status.started == Some(true))
+    };
+    let ready = pods.iter().filter(|pod| is_serving(pod)).count();
+    let has_standbys = (1..pods.len()).contains(&ready) && pods.iter().all(has_started);
+    u16::try_from(ready).ok().filter(|_| has_standbys)
 }
 
 fn overlaps_in_rollout(kind: &str, spec: &Value) -> bool {

@@ -1,26 +1,27 @@
 //! A check of the user's application as an experiment writes it: its fields, defaults and limits. Pure.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
 use balsa_checks::application::availability::Limits;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::history::Client;
 use crate::pods::{Fields, Labels, Name, Owner, Pods};
 use crate::request::{Protocol, Request};
 use crate::target::Target;
 use crate::values::{Share, Span, micros};
-use crate::yaml::{Invalid, from_text, require};
+use crate::yaml::{Invalid, as_text, from_text, is_default, require};
 
 /// The most requests of one check that may be unanswered at a time.
 const MAX_IN_FLIGHT: u32 = 200;
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Check {
-    name: Option<String>,
+    pub name: Option<String>,
     pub http: Option<Requests>,
     pub tcp: Option<Requests>,
     pub grpc: Option<Requests>,
@@ -29,27 +30,30 @@ pub struct Check {
     pub history: Option<Client>,
     /// Of `exec`.
     pub when: Option<When>,
+    #[serde(skip_serializing_if = "is_default")]
     pub expect: Expect,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum When {
     During,
     End,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Expect {
-    success: Option<Share>,
-    longest_outage: Option<Span>,
-    latency: Option<Span>,
+    pub success: Option<Share>,
+    pub longest_outage: Option<Span>,
+    pub latency: Option<Span>,
+    /// Of `ready`: how many have to be ready, if the others are standbys.
+    pub pods: Option<u16>,
     pub within: Option<Span>,
     pub stable_for: Option<Span>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Requests {
     pub service: Name,
@@ -58,25 +62,25 @@ pub struct Requests {
     pub path: Option<String>,
     pub host: Option<Name>,
     pub status: Option<Statuses>,
-    headers: Option<BTreeMap<String, String>>,
+    pub headers: Option<BTreeMap<String, String>>,
     /// A text that the body must contain.
-    body: Option<String>,
+    pub body: Option<String>,
     /// A regular expression that it must match.
-    body_matches: Option<String>,
+    pub body_matches: Option<String>,
     /// The service that a gRPC health check asks about.
-    health: Option<String>,
-    #[serde(default)]
-    tls: bool,
-    #[serde(default)]
+    pub health: Option<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tls: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
     pub keep_alive: bool,
     /// The pod that sends them. Default: a node that no fault is about.
     pub from: Option<Target>,
-    every: Option<Span>,
-    timeout: Option<Span>,
+    pub every: Option<Span>,
+    pub timeout: Option<Span>,
 }
 
 /// A command in one of the user's pods.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Program {
     pod: Option<Name>,
@@ -93,6 +97,7 @@ pub struct Program {
 pub struct Statuses(pub [u16; 2]);
 
 from_text!(Statuses);
+as_text!(Statuses);
 
 impl FromStr for Statuses {
     type Err = String;
@@ -106,7 +111,19 @@ impl FromStr for Statuses {
     }
 }
 
+impl fmt::Display for Statuses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [lowest, highest] = self.0;
+        if lowest == highest { lowest.fmt(f) } else { write!(f, "{lowest}-{highest}") }
+    }
+}
+
 impl Expect {
+    /// Whether it limits the failures during a run.
+    pub fn has_limits(&self) -> bool {
+        self.given_limits() != Limits::default()
+    }
+
     pub fn given_limits(&self) -> Limits {
         let [outage, latency] = [self.longest_outage, self.latency].map(|span| span.map(|span| micros(span.0)));
         Limits { success: self.success.map(|share| share.0), outage, latency }
@@ -120,6 +137,26 @@ impl Expect {
 }
 
 impl Requests {
+    /// With all defaults.
+    pub fn to(service: Name) -> Self {
+        Self {
+            service,
+            port: None,
+            path: None,
+            host: None,
+            status: None,
+            headers: None,
+            body: None,
+            body_matches: None,
+            health: None,
+            tls: false,
+            keep_alive: false,
+            from: None,
+            every: None,
+            timeout: None,
+        }
+    }
+
     pub fn every(&self) -> Duration {
         self.every.map_or(Duration::from_millis(100), |span| span.0)
     }
@@ -234,15 +271,15 @@ impl Check {
             return Err(Invalid::new("", "a check needs one of `http`, `tcp`, `grpc`, `ready`, `exec` and `history`"));
         };
         result.map_err(|invalid| invalid.within(kind))?;
-        let (is_during, Expect { success, longest_outage, latency, stable_for, .. }) =
-            (self.when == Some(When::During), &self.expect);
+        let (is_during, Expect { success, longest_outage, latency, pods, .. }) = (self.when == Some(When::During), &self.expect);
+        require(*pods != Some(0), "expect.pods", "must be at least 1")?;
         let is_repeated = matches!(kind, "http" | "tcp" | "grpc" | "history") || is_during;
         let options = [
             ("when", self.when.is_some(), kind == "exec"),
             ("exec.every", self.exec.as_ref().is_some_and(|exec| exec.every.is_some()), is_during),
             ("expect.success", success.is_some(), is_repeated),
             ("expect.longestOutage", longest_outage.is_some(), is_repeated),
-            ("expect.stableFor", stable_for.is_some(), kind != "history"),
+            ("expect.pods", pods.is_some(), kind == "ready"),
             ("expect.latency", latency.is_some(), is_repeated),
         ];
         let when = if kind == "exec" && is_during {

@@ -2,6 +2,7 @@
 
 pub mod check;
 pub mod history;
+mod print;
 
 use std::collections::BTreeSet;
 use std::io::Read as _;
@@ -12,12 +13,12 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_checks::PROMISES;
 use serde::de::IgnoredAny;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::fault::{Fault, Kind};
 use crate::pods::Name;
 use crate::values::{Span, Time, word};
-use crate::yaml::{self, Invalid, require};
+use crate::yaml::{self, Invalid, is_default, require};
 use check::Check;
 
 const MAX_BYTES: usize = 64 << 10;
@@ -59,7 +60,7 @@ const BUILT_IN: [(&str, &str); 22] = built_in![
     "engine-restart",
 ];
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Experiment {
     /// The name of its file.
@@ -82,27 +83,26 @@ pub struct Experiment {
     /// Of a generated experiment: the ports and paths that got no check.
     #[serde(skip)]
     pub unchecked: Vec<String>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub description: String,
+    /// Of the checks, and of targets that name none.
+    pub namespace: Option<Name>,
     /// How long the workload runs before the cluster is left to settle.
     #[serde(default, rename = "for", deserialize_with = "crate::values::unlimited")]
     pub duration: Span,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub steady_state: SteadyState,
-    /// Of the checks, and of targets that name none.
-    pub namespace: Option<Name>,
     /// Default: the usual one, unless there are checks.
     pub workload: Option<MaybeWorkload>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub checks: Vec<Check>,
     #[serde(default)]
     pub faults: Vec<Fault>,
     /// A fault may last longer than written, so that it still overlaps with one that starts late.
-    #[serde(default)]
-    pub keep_overlaps: bool,
+    pub keep_overlaps: Option<bool>,
     /// Default: all that the workload allows.
     pub promises: Option<Vec<Promise>>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub thresholds: Thresholds,
 }
 
@@ -156,6 +156,12 @@ impl FromStr for Promise {
     }
 }
 
+impl Serialize for Promise {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        balsa_checks::promise_name(self.0).serialize(serializer)
+    }
+}
+
 /// A workload, or the word `none`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MaybeWorkload(Option<Workload>);
@@ -174,6 +180,15 @@ impl From<Workload> for MaybeWorkload {
     }
 }
 
+impl Serialize for MaybeWorkload {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match &self.0 {
+            Some(workload) => workload.serialize(serializer),
+            None => serializer.serialize_str("none"),
+        }
+    }
+}
+
 impl<'de> Deserialize<'de> for MaybeWorkload {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         yaml::text_or_map::<_, Workload, _>(deserializer)
@@ -181,40 +196,47 @@ impl<'de> Deserialize<'de> for MaybeWorkload {
 }
 
 /// The least numbers of processes. All that the cluster has must be healthy before and after the faults.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SteadyState {
+    #[serde(skip_serializing_if = "is_default")]
     pub stores: usize,
+    #[serde(skip_serializing_if = "is_default")]
     pub apiservers: usize,
+    #[serde(skip_serializing_if = "is_default")]
     pub nodes: usize,
     /// The store that is made the leader first, so that faults can name stores.
     pub leader: Option<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Workload {
     /// Run Deployments, a StatefulSet, Jobs, a Service and evictions besides the key-value clients.
     pub pods: bool,
     /// Also claims, a DaemonSet and a CronJob; and pods leave an unreachable node after seconds.
-    pub extended: bool,
+    pub extended: Option<bool>,
     /// Create, patch, apply and delete objects at all apiservers. Default: as `pods`.
     pub api_writes: Option<bool>,
     /// The pause between two operations of a store client.
     pub interval: Span,
     /// Store watchers and lease holders stay at one store each, and leases are renewed without end.
+    #[serde(skip_serializing_if = "is_default")]
     pub pinned: bool,
     /// Also check the stores' leaders, hashes and restarts.
+    #[serde(skip_serializing_if = "is_default")]
     pub audit: bool,
     /// Add a store member that never starts, and keep changing its address.
+    #[serde(skip_serializing_if = "is_default")]
     pub absent_member: bool,
     /// The period of compactions of the whole store.
     pub compact_every: Option<Span>,
+    #[serde(skip_serializing_if = "is_default")]
     pub load: Vec<Load>,
 }
 
 /// Unrecorded writes of one key at one store, spread evenly over a time.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Load {
     #[serde(default)]
@@ -226,11 +248,15 @@ pub struct Load {
     /// The size of each value.
     pub kib: u16,
     /// The writes have a condition that fails: they fill the Raft log, but not the state.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub log_only: bool,
 }
 
 impl Workload {
+    pub fn is_extended(&self) -> bool {
+        self.extended == Some(true)
+    }
+
     pub fn has_api_writes(&self) -> bool {
         self.api_writes.unwrap_or(self.pods)
     }
@@ -240,7 +266,7 @@ impl Default for Workload {
     fn default() -> Self {
         Self {
             pods: true,
-            extended: false,
+            extended: None,
             api_writes: None,
             interval: Span(Duration::from_millis(30)),
             pinned: false,
@@ -252,18 +278,18 @@ impl Default for Workload {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Thresholds {
     /// The time for convergence.
-    pub converge: Span,
+    pub converge: Option<Span>,
     /// The longest time without any acknowledged write.
     pub write_outage: Option<Span>,
 }
 
-impl Default for Thresholds {
-    fn default() -> Self {
-        Self { converge: Span(Duration::from_secs(60)), write_outage: None }
+impl Thresholds {
+    pub fn converge(&self) -> Duration {
+        self.converge.map_or(Duration::from_secs(60), |span| span.0)
     }
 }
 
@@ -320,6 +346,20 @@ impl Experiment {
         Ok(experiment)
     }
 
+    /// As a file. Comments stand above it, so that they are read before the first fault.
+    pub fn to_yaml(&self) -> Result<String> {
+        let risks = self.risks.iter().map(|risk| format!("# Warning: {}: {}.\n", risk.workload, risk.finding));
+        let not_tried = self.not_tried.iter().map(|fault| format!("# Not tried: {}: {}.\n", fault.label(), fault.reason));
+        let unchecked = self.unchecked.iter().map(|what| format!("# Not checked: {what}.\n"));
+        Ok(String::from_iter(risks.chain(not_tried).chain(unchecked)) + &print::print(&serde_yaml_ng::to_value(self)?))
+    }
+
+    /// For one that Balsa has built or changed. It is read back from its text, so a printed file is valid, and is what has run.
+    pub fn written(self) -> Result<Self> {
+        let read = Self::parse_in(self.time, &self.name, self.to_yaml()?.as_bytes())?;
+        Ok(Self { risks: self.risks, not_tried: self.not_tried, unchecked: self.unchecked, ..read })
+    }
+
     /// The workload that tests the control plane, if it has one.
     pub fn workload(&self) -> Option<Workload> {
         self.workload.clone().map_or_else(|| self.checks.is_empty().then(Workload::default), |given| given.0)
@@ -357,11 +397,13 @@ impl Experiment {
             require(!self.checks.is_empty(), "workload", "without a workload, an experiment needs `checks`")?;
             let needs_one = "it is about Balsa's control plane, and needs a `workload`";
             require(self.promises.is_none(), "promises", needs_one)?;
-            return require(self.thresholds == Thresholds::default(), "thresholds", needs_one);
+            let is_unused =
+                self.thresholds.write_outage.is_none() && self.thresholds.converge() == Thresholds::default().converge();
+            return require(is_unused, "thresholds", needs_one);
         };
         let can_extend = workload.pods && self.duration.0.as_secs() >= EXTENDED_SECONDS;
         let needs = format!("needs `pods`, and an experiment of at least {EXTENDED_SECONDS}s");
-        require(can_extend || !workload.extended, "workload.extended", needs)?;
+        require(can_extend || !workload.is_extended(), "workload.extended", needs)?;
         self.validate_workload(&workload).map_err(|invalid| invalid.within("workload"))?;
         let (wanted, possible) = (self.promises(), balsa_checks::promises(workload.pods));
         let names: Vec<&str> = possible.iter().copied().filter_map(balsa_checks::promise_name).collect();

@@ -4,6 +4,7 @@
 //! pods, whether or not it goes through a Service.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use balsa_api::network_policy::{DNS_LISTEN_PORT, DNS_PORT};
 
@@ -12,6 +13,8 @@ use crate::traffic::{Address, Ports};
 
 /// The number of a probe that is sent during the fault. It is in bytes 8 to 15 of the datagram.
 pub const PROBE: u64 = u64::MAX;
+/// Tells a [`Stamp`] from the numbers of other packets. It is from the code points for local use (RFC 2474).
+const STAMPED: u8 = 0x3b;
 /// The rules stop matching this long after they were last armed.
 pub const LEASE_SECONDS: u64 = 60;
 
@@ -39,9 +42,21 @@ impl End {
 /// Addresses and ranges; `None` is every address.
 type Addresses = Option<Vec<String>>;
 
+/// On its way through another node's port, a packet loses its sender's address before it has its receiver's. So a partition writes a
+/// number for the sender into fields that survive translation: IPv4's identification, which has no use in a packet that may not be
+/// fragmented (RFC 6864), or IPv6's flow label. The number depends on the sender alone, so that faults agree on it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Stamp {
+    /// The flow's packets get this number, and are not hit.
+    Write(u16),
+    /// Only packets with one of these numbers.
+    OneOf(Vec<u16>),
+}
+
 /// Packets from some addresses to others.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Flow {
+    pub stamp: Option<Stamp>,
     pub from: Addresses,
     pub to: Addresses,
     /// Only the packets of connections that the receiver has opened.
@@ -69,7 +84,8 @@ pub fn place(kind: Kind, targets: &[End], peers: Option<&[End]>) -> Placement {
     let mut placement = Placement::new();
     let mut replies = Vec::new();
     let mut add = |namespace: &String, from: Addresses, to: Addresses| {
-        let (flows, flow) = (placement.entry(namespace.clone()).or_default(), Flow { from, to, only_replies: false });
+        let (flows, flow) =
+            (placement.entry(namespace.clone()).or_default(), Flow { stamp: None, from, to, only_replies: false });
         if !flows.contains(&flow) {
             flows.push(flow);
         }
@@ -106,7 +122,10 @@ pub fn place(kind: Kind, targets: &[End], peers: Option<&[End]>) -> Placement {
             for (end, gateway) in
                 receivers.iter().filter(|_| has_pods(senders)).filter_map(|end| Some((end, end.gateway.clone()?)))
             {
-                replies.push((gateway, Flow { from: from.clone(), to: Some(end.addresses.clone()), only_replies: true }));
+                replies.push((
+                    gateway,
+                    Flow { stamp: None, from: from.clone(), to: Some(end.addresses.clone()), only_replies: true },
+                ));
             }
         }
     }
@@ -116,6 +135,27 @@ pub fn place(kind: Kind, targets: &[End], peers: Option<&[End]>) -> Placement {
     placement
 }
 
+/// Lets a partition between pods hold through the ports of nodes too.
+pub fn add_stamps(placement: &mut Placement, kind: Kind, targets: &[End], peers: &[End]) {
+    let number = |end: &End| BuildHasherDefault::<DefaultHasher>::default().hash_one(&end.name) as u16;
+    for (senders, receivers) in directions(kind, targets, peers) {
+        let senders = Vec::from_iter(senders.iter().filter(|end| end.node.is_some()));
+        let receivers = receivers.iter().filter(|end| end.node.is_some() || end.is_node);
+        if !kind.cuts() || senders.is_empty() || receivers.clone().next().is_none() {
+            continue;
+        }
+        for end in &senders {
+            let flow = Flow { stamp: Some(Stamp::Write(number(end))), from: addresses([*end]), to: None, only_replies: false };
+            placement.entry(end.router().clone()).or_default().push(flow);
+        }
+        let stamp = Stamp::OneOf(senders.into_iter().map(number).collect());
+        for end in receivers {
+            let flow = Flow { stamp: Some(stamp.clone()), from: None, to: addresses([end]), only_replies: false };
+            placement.entry(end.router().clone()).or_default().push(flow);
+        }
+    }
+}
+
 /// The rules for an address are in the pods themselves, where a packet has the address that the pod uses, also that of a Service.
 pub fn place_for_address(kind: Kind, targets: &[End], address: Address) -> Placement {
     let peer = Some(vec![address.to_string()]);
@@ -123,7 +163,7 @@ pub fn place_for_address(kind: Kind, targets: &[End], address: Address) -> Place
         let own = addresses([end]);
         directions(kind, &own, &peer)
             .into_iter()
-            .map(|(from, to)| Flow { from: from.clone(), to: to.clone(), only_replies: false })
+            .map(|(from, to)| Flow { stamp: None, from: from.clone(), to: to.clone(), only_replies: false })
             .collect()
     };
     targets.iter().map(|end| (end.namespace.clone(), flows(end))).collect()
@@ -140,7 +180,21 @@ impl Flow {
                 (!own.is_empty()).then(|| format!("{family} {field} {{ {} }} ", own.join(", ")))
             };
             let direction = if self.only_replies { "ct direction reply " } else { "" };
-            Some(side("saddr", &self.from)? + &side("daddr", &self.to)? + direction)
+            let field = if family == "ip" { "ip id" } else { "ip6 flowlabel" };
+            let stamp = match &self.stamp {
+                None => String::new(),
+                Some(Stamp::Write(number)) => {
+                    let is_whole = if family == "ip" { "ip frag-off & 0x4000 != 0 " } else { "" };
+                    format!("{is_whole}{family} dscp set {STAMPED} {field} set {number}")
+                }
+                Some(Stamp::OneOf(numbers)) => {
+                    format!(
+                        "{family} dscp {STAMPED} {field} {{ {} }} ",
+                        Vec::from_iter(numbers.iter().map(u16::to_string)).join(", ")
+                    )
+                }
+            };
+            Some(side("saddr", &self.from)? + &side("daddr", &self.to)? + direction + &stamp)
         })
     }
 }
@@ -189,8 +243,10 @@ pub fn table(kind: Kind, percent: i64, slot: Slot, flows: &[Flow], ports: Option
         }
         None => vec![String::new()],
     };
-    let matches = flows.iter().flat_map(Flow::matches);
-    let rules: String = matches.flat_map(|flow| by_port.iter().map(move |port| format!("{flow}{port}goto hit;\n"))).collect();
+    let (stamps, hits): (Vec<&Flow>, Vec<&Flow>) = flows.iter().partition(|flow| matches!(flow.stamp, Some(Stamp::Write(_))));
+    let matches = hits.into_iter().flat_map(Flow::matches);
+    let mut rules: String = matches.flat_map(|flow| by_port.iter().map(move |port| format!("{flow}{port}goto hit;\n"))).collect();
+    rules.extend(stamps.into_iter().flat_map(Flow::matches).map(|rule| format!("{rule};\n")));
     let rules = armed(&rules);
     // After the translation of Service addresses, which has priority -100. The counter leaves the probes out.
     let both = |output: &str, first: &str, action: &str| {

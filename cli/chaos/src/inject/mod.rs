@@ -3,6 +3,7 @@
 //! Every change to the machine is a value that undoes it when dropped.
 
 mod api;
+mod client;
 mod clock;
 mod delay;
 mod demand;
@@ -128,7 +129,7 @@ impl Injector {
             let lasted = self.started.elapsed();
             if is_first && lasted < self.order.duration && !self.order.is_until_healed() {
                 let text = format!("it was healed after {:.1} s of {:?}", lasted.as_secs_f64(), self.order.duration);
-                reply(&Reply::Shortfall(text)).ok();
+                reply(&Reply::HealedEarly(text)).ok();
             }
         }
         !self.is_terminated.get() && !self.input.is_finished()
@@ -243,7 +244,7 @@ impl Injector {
                 self.prove(String::new())
             }
             // The tool runs the commands of `exec`, and keeps its time.
-            (Action::Wait | Action::Fault(Kind::Exec), _) => {
+            (Action::Wait | Action::Fault(Kind::Exec), _) | (Action::Probe, Details::Clients) => {
                 while self.is_wanted() {
                     std::thread::sleep(TICK);
                 }
@@ -284,10 +285,13 @@ fn require_pods(kind: Kind, sides: &Sides) -> Result<()> {
 
 /// The verb `inject`.
 pub fn inject(options: &Options) -> Result<()> {
+    let order: Order = serde_json::from_str(&options.order).context("the order is not of this version")?;
+    if let Details::Client(port, settings) = order.details {
+        return client::serve(&order, port, settings);
+    }
     let signals = SigSet::from(Signal::SIGTERM);
     signals.thread_block()?;
     let terminate = SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?;
-    let order: Order = serde_json::from_str(&options.order).context("the order is not of this version")?;
     let sides = Arc::new(Mutex::new(order.sides.clone()));
     let updated = sides.clone();
     let is_prolonged = Arc::new(AtomicBool::new(false));

@@ -28,6 +28,8 @@ pub struct Network {
     probes: Probes,
     /// Where probes are not enough: the other packets that the rules have matched, and when they were counted.
     hits: (u64, Instant),
+    /// Some kernels refuse rules that change packets.
+    can_stamp: bool,
 }
 
 /// Each sender and each receiver is in one of them, as far as [`MAX_PAIRS`] allows.
@@ -49,7 +51,7 @@ impl Network {
         let port = traffic.ports.as_ref().and_then(|ports| ports.0.first()).map(|range| *range.start());
         // Nothing is sent to a user's address.
         let probes = Probes::new(&filters.hosts, if traffic.address.is_some() { &[] } else { &pairs }, port);
-        Self { kind, amount: order.amount, traffic, filters, probes, hits: (0, Instant::now()) }
+        Self { kind, amount: order.amount, traffic, filters, probes, hits: (0, Instant::now()), can_stamp: true }
     }
 
     fn by_probes(&self) -> Result<Option<String>> {
@@ -70,7 +72,8 @@ impl Network {
             }
             _ => {
                 ensure!(arrivals.count == 0, "{} of {sent} probes arrived", arrivals.count);
-                Ok((sent > 0).then(|| format!("none of {sent} probes arrived")))
+                let gap = if self.can_stamp { "" } else { "; this kernel lets packets pass through the ports of other nodes" };
+                Ok((sent > 0).then(|| format!("none of {sent} probes arrived{gap}")))
             }
         }
     }
@@ -79,10 +82,18 @@ impl Network {
 impl Held for Network {
     fn apply(&mut self, sides: &Sides) -> Result<()> {
         let (targets, peers) = (self.filters.ends(&sides.targets), self.filters.ends(&sides.peers));
-        self.filters.apply(match self.traffic.address {
+        let placement = match self.traffic.address {
             Some(address) => flows::place_for_address(self.kind, &targets, address),
             None => flows::place(self.kind, &targets, (!self.traffic.is_with_everything).then_some(&peers)),
-        })?;
+        };
+        let mut stamped = placement.clone();
+        if self.can_stamp && self.traffic.address.is_none() && !self.traffic.is_with_everything {
+            flows::add_stamps(&mut stamped, self.kind, &targets, &peers);
+        }
+        if self.filters.apply(stamped).is_err() {
+            self.filters.apply(placement)?;
+            self.can_stamp = false;
+        }
         let count = match self.kind {
             Kind::Loss if self.probes.sent < LOSS_PROBES => BURST,
             _ if self.probes.sent == 0 => 2 * MAX_PAIRS,

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use balsa_api::pod::{is_ready, is_terminal};
 use balsa_checks::Counterexample;
-use balsa_checks::application::{Completion, History};
+use balsa_checks::application::availability::Sample;
+use balsa_checks::application::{Completion, History, figures};
 use balsa_checks::history::Outcome;
 use balsa_checks::record::{Micros, Object, Record};
 
@@ -131,7 +132,9 @@ impl Chart {
 
     /// A row for each of the first clients.
     fn history(&mut self, title: &str, history: &History, harmful: &[usize]) {
-        let mut names: Vec<&String> = history.clients.iter().collect();
+        // A reader tries too seldom to fill a row.
+        let writers = history.clients.iter().enumerate().filter(|(client, _)| !history.extra_readers.contains(client));
+        let mut names: Vec<&String> = writers.map(|(_, name)| name).collect();
         names.sort();
         names.dedup();
         for name in names.into_iter().take(MAX_CLIENTS) {
@@ -151,18 +154,23 @@ impl Chart {
         }
     }
 
+    /// The highest latency of a success in each bucket, in milliseconds.
+    fn slowest(&self, samples: &[Sample]) -> [f64; BUCKETS] {
+        let mut slowest = [0.0f64; BUCKETS];
+        for sample in samples.iter().filter(|sample| sample.error.is_none()) {
+            let slowest = &mut slowest[self.bucket(sample.at)];
+            *slowest = slowest.max(sample.took as f64 / 1000.0);
+        }
+        slowest
+    }
+
     fn application(&mut self, Observed { check, trace, .. }: &Observed) {
         match trace {
             Trace::None => {}
             Trace::Samples(samples) => {
                 let [ok, failed] = self.shares(samples.iter().map(|sample| (sample.at, usize::from(sample.error.is_some()))));
                 self.stacks(check, "blue: succeeded\nred: failed", &[("bad", failed), ("ok", ok)]);
-                let mut slowest = [0.0f64; BUCKETS];
-                for sample in samples.iter().filter(|sample| sample.error.is_none()) {
-                    let slowest = &mut slowest[self.bucket(sample.at)];
-                    *slowest = slowest.max(sample.took as f64 / 1000.0);
-                }
-                self.columns("its latency", " ms", "ok", &slowest, std::convert::identity);
+                self.columns("its latency", " ms", "ok", &self.slowest(samples), std::convert::identity);
             }
             Trace::Ready(looks) => {
                 let [mut ready, mut missing] = [[0.0; BUCKETS]; 2];
@@ -172,7 +180,16 @@ impl Chart {
                 }
                 self.stacks(check, "blue: pods ready\nred: not ready", &[("ok", ready), ("bad", missing)]);
             }
-            Trace::History(history) => self.history(check, history, &history.lost()),
+            Trace::History(history) => {
+                self.history(check, history, &history.lost());
+                let samples = figures::samples(history);
+                self.columns("its latency", " ms, log scale", "ok", &self.slowest(&samples), f64::ln_1p);
+                let mut errors = [0.0; BUCKETS];
+                for sample in samples.iter().filter(|sample| sample.error.is_some()) {
+                    errors[self.bucket(sample.at)] += BUCKETS as f64 * 1e6 / self.to as f64;
+                }
+                self.columns("its errors", " per second", "bad", &errors, std::convert::identity);
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 use balsa_checks::application::availability::{Sample, Summary, summary};
 use balsa_checks::record::Micros;
 use balsa_checks::{Counterexample, Finding, Problem, Verdict, promise_name, seconds};
+use balsa_engine::{Capability, Lacks};
 
 use super::Report;
 use crate::application::advice::during;
@@ -46,9 +47,20 @@ pub fn not_checked(experiment: &Experiment, application: &[Observed], namespaces
         (experiment.workload().is_none(), CONTROL_PLANE),
     ];
     let gaps = gaps.into_iter().filter(|(is_gap, _)| *is_gap).map(|(_, what)| what.to_owned());
-    let mut caveats: Vec<String> = application.iter().filter_map(|observed| observed.caveat.clone()).collect();
-    caveats.dedup();
+    let mut caveats = Vec::new();
+    for caveat in application.iter().flat_map(|observed| &observed.caveats) {
+        if !caveats.contains(caveat) {
+            caveats.push(caveat.clone());
+        }
+    }
     caveats.into_iter().chain(experiment.unchecked.iter().cloned()).chain(gaps).collect()
+}
+
+/// On such an engine a pod can use more than it could on Kubernetes.
+pub fn limits_not_enforced(lacks: &Lacks) -> Option<String> {
+    let limits = [(Capability::MemoryLimits, "memory"), (Capability::CpuLimits, "CPU")];
+    let names = Vec::from_iter(limits.into_iter().filter(|(limit, _)| lacks.contains(*limit)).map(|(_, name)| name));
+    (!names.is_empty()).then(|| format!("the pods' {} limits, which this engine does not enforce", names.join(" and ")))
 }
 
 /// The promises that its workload could check, and that an experiment leaves out.
@@ -84,7 +96,8 @@ impl Report {
         let (count, subject) = (self.findings.len(), &self.subject);
         let Some((finding, problem)) = self.decisive() else {
             if !self.has_workload() {
-                return format!("all {count} checks of {subject} held");
+                let baseline = if self.faults.is_empty() && !self.application.is_empty() { ", without any fault" } else { "" };
+                return format!("all {count} checks of {subject} held{baseline}");
             }
             let (operations, end) = (self.record.history.len(), &self.record.end);
             let time = seconds(end.settled[1] - end.healed);
@@ -171,6 +184,12 @@ mod tests {
         };
         assert!(is_admitted(Kind::Kill, Effect::Measured) && is_admitted(Kind::PowerLoss, Effect::Skipped));
         assert!(!is_admitted(Kind::PowerLoss, Effect::Measured));
+    }
+
+    #[test]
+    fn limits_that_the_engine_lacks_are_named() {
+        assert_eq!(limits_not_enforced(&Lacks::parse("root")), None);
+        assert!(limits_not_enforced(&Lacks::parse("cgroups")).unwrap().contains("memory and CPU limits"));
     }
 
     #[test]

@@ -5,8 +5,8 @@ use balsa_checks::record::Micros;
 use balsa_checks::{Counterexample, Finding, Verdict, promise_name};
 
 use super::{Report, chart, cycle, pods, precise, seconds};
-use crate::application::Trace;
 use crate::application::lanes::Lane;
+use crate::application::{Observed, Trace};
 use crate::nemesis::Injection;
 use crate::terminal::without_controls;
 use crate::values::word;
@@ -40,6 +40,15 @@ impl Page<'_> {
     fn failures(&self, injection: &Injection) -> Vec<String> {
         let line = |finding: &Finding| Some(format!("{}: {}", finding.check, self.report.failures(finding, injection)?));
         self.report.findings.iter().filter_map(line).collect()
+    }
+
+    /// A line for each history with the operations that met this fault.
+    fn exposure(&self, injection: &Injection) -> Vec<String> {
+        let line = |observed: &Observed| {
+            let met = observed.exposure.iter().find(|met| met.from == injection.from && met.fault == injection.label)?;
+            Some(format!("{}: tried {}", observed.check, met.exposure))
+        };
+        self.report.application.iter().filter_map(line).collect()
     }
 
     /// The faults that hit a pod and its events, in the order of time.

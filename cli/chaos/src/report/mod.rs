@@ -139,7 +139,9 @@ impl Report {
         }
         // A store's own load and compactions can be the whole experiment.
         let has_other_stress = experiment.workload().is_some_and(|own| own.compact_every.is_some() || !own.load.is_empty());
-        findings.extend((!injections.is_empty() || !has_other_stress).then(|| faults_worked(&injections)));
+        // Without faults, checks are a baseline: some anomalies need none.
+        let needs_faults = !has_other_stress && experiment.checks.is_empty();
+        findings.extend((!injections.is_empty() || needs_faults).then(|| faults_worked(&injections)));
         let faults = writes.recoveries(&injections);
         let mut not_checked = headline::not_checked(experiment, &application, namespaces);
         not_checked.extend(balsa_checks::take_unchecked(&record, &mut findings));
@@ -162,6 +164,13 @@ impl Report {
             not_checked,
             ..Self::new(experiment, findings)
         }
+    }
+
+    /// The system did not work at an earlier start of this experiment, which the faults before it may have caused.
+    pub fn note_failed_start(&mut self, cause: &str) {
+        let finding = condition("it had recovered from the round before", 1, Some(format!("a first start failed: {cause}")));
+        self.verdict = self.verdict.max(finding.verdict());
+        self.findings.push(finding);
     }
 
     /// Whether Balsa's own workload ran.
@@ -214,14 +223,20 @@ impl Report {
         files::create_folder(folder).with_context(|| format!("cannot create {}", folder.display()))?;
         let mut data = Vec::new();
         data.extend(self.pods.iter().map(|lane| (pods::log_file(&lane.pod), without_controls(&pods::log(lane, usize::MAX)))));
+        let nemesis = |fault: &Injection| export::Nemesis { label: fault.label.clone(), from: fault.from, to: fault.to };
+        let faults = Vec::from_iter(self.injections().map(nemesis));
         for (number, observed) in (1..).zip(&self.application) {
             if let Trace::History(history) = &observed.trace {
-                data.push((format!("check{number}-history.edn"), export::edn(history.for_jepsen())));
+                data.push((
+                    format!("check{number}-history.edn"),
+                    export::edn_of_run(history.for_jepsen().collect(), history.origin, &faults),
+                ));
                 data.push((format!("check{number}-history.json"), export::porcupine(history.for_porcupine())));
             }
         }
         if self.has_workload() || self.application.is_empty() {
-            data.push(("history.edn".to_owned(), export::edn(&self.record.history)));
+            let operations = self.record.history.iter().map(Into::into).collect();
+            data.push(("history.edn".to_owned(), export::edn_of_run(operations, 0, &faults)));
             data.push(("history.json".to_owned(), export::porcupine(&self.record.history)));
         }
         data.extend((!source.is_empty()).then(|| ("experiment.yaml".to_owned(), source.to_owned())));
@@ -235,7 +250,7 @@ impl Report {
         Ok(page)
     }
 
-    pub fn with_environment(self, cluster: &Cluster, engine: &SystemInfo, clock: Clock) -> Self {
+    pub fn with_environment(mut self, cluster: &Cluster, engine: &SystemInfo, clock: Clock) -> Self {
         let text = |value: &Option<String>| value.clone().unwrap_or_default();
         let now = balsa_cluster::docker::engine::free_memory(engine).and_then(|_| crate::machine::load_average());
         let (cpus, injections) = (engine.ncpu.unwrap_or(0), || self.faults.iter().map(|fault| &fault.injection));
@@ -250,6 +265,9 @@ impl Report {
             ("Versions", format!("Balsa {}, container engine {docker}, {system}", env!("CARGO_PKG_VERSION"))),
             ("Machine", format!("{cpus} CPUs, {} GiB; {load}", engine.mem_total.unwrap_or(0) >> 30)),
         ];
+        if !self.application.is_empty() {
+            self.not_checked.extend(headline::limits_not_enforced(&cluster.lacks));
+        }
         Self { load, environment, ..self }
     }
 }
@@ -334,6 +352,14 @@ mod tests {
         let junit = junit::render(&[report]);
         assert!(junit.contains(r#"tests="2" failures="0" errors="0" skipped="1""#), "{junit}");
         assert!(junit.contains(r#"name="delete deployment/db"><skipped message="not tried: two &lt;writers&gt;"/>"#), "{junit}");
+    }
+
+    #[test]
+    fn a_failed_start_after_an_earlier_round_is_no_pass() {
+        let mut report = Report::new(&Experiment::default(), vec![condition("it answers", 1, None)]);
+        report.note_failed_start("db-0 is not ready");
+        assert_eq!(report.verdict, Verdict::Unknown);
+        assert!(report.headline().ends_with("db-0 is not ready"));
     }
 
     #[test]

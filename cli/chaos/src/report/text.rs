@@ -7,6 +7,9 @@ use super::{Report, cycle, history, precise, seconds};
 use crate::nemesis::Injection;
 use crate::terminal::{coloured, headline, prose, without_controls};
 
+/// For how many faults the operations of a check are listed.
+const MAX_FAULTS: usize = 8;
+
 pub fn counterexample(example: &Counterexample) -> String {
     format!("  {}\n{}", example.reason, operations(example))
 }
@@ -33,6 +36,7 @@ pub fn render(report: &Report) -> Text {
     }
     text.append(prose(&counterexamples(report)));
     text.append(findings(report));
+    text.append(prose(&exposure(report)));
     text.append(prose(&advice(report)));
     text.paragraph(Line::from(format!("took:   {:.0} s", report.seconds)));
     text.push(Line::from("repeat: ").hang().with(Style::Command, &report.command));
@@ -81,6 +85,20 @@ fn findings(report: &Report) -> Text {
         text.append(Text::message(columns.hang(), &without_controls(&format!("{}{detail}", finding.check))));
     }
     text
+}
+
+fn exposure(report: &Report) -> String {
+    let mut out = String::new();
+    for observed in report.application.iter().filter(|observed| !observed.exposure.is_empty()) {
+        out += &format!("\ntried by {:?} during the faults:\n", observed.check);
+        for met in observed.exposure.iter().take(MAX_FAULTS) {
+            out += &format!("  {:>7}  {}: {}\n", seconds(met.from), met.fault, met.exposure);
+        }
+        if observed.exposure.len() > MAX_FAULTS {
+            out += &format!("  the report has all {} faults\n", observed.exposure.len());
+        }
+    }
+    out
 }
 
 fn advice(report: &Report) -> String {

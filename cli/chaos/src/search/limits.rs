@@ -3,21 +3,17 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
-use serde_yaml_ng::Value;
 
-use super::document::{Document, map, span};
 use super::groups::Group;
 use super::round::{self, Round};
-use crate::experiment::check::{Check, When};
+use crate::experiment::check::{Check, Expect, When};
 use crate::experiment::{Experiment, MAX_CHECKS};
-use crate::values::MAX_DURATION;
+use crate::values::{MAX_DURATION, Span};
 
 /// How long an outage may go on after a round, for checks without `within`.
 const RECOVERY: Duration = Duration::from_secs(120);
 /// A round goes on for this long after its last fault: replicas may discard writes only when they meet again.
 const TAIL: Duration = Duration::from_secs(8);
-/// The fields of `expect` that limit failures during a round.
-const AVAILABILITY: [&str; 3] = ["success", "longestOutage", "latency"];
 
 /// How long a node may keep a container waiting after this round. The second restart waits 10 s, and each later one twice as
 /// long, up to 5 minutes. So the earlier rounds' restarts delay a recovery, whatever the application does.
@@ -36,41 +32,33 @@ pub fn back_off(pods: &[Pod], round: &Round) -> Duration {
 
 /// Whether a check's limits on failures do not count in a round. The default, that nothing fails, never does: some requests
 /// reach a pod before anything can know that it is gone.
-pub fn are_lifted(check: &Check, written: &Value, round: &Round) -> bool {
-    if has_written_limits(written) { !round.is_mild } else { check.requests().is_some() || check.when == Some(When::During) }
+pub fn are_lifted(check: &Check, round: &Round) -> bool {
+    if check.expect.has_limits() { !round.is_mild } else { check.requests().is_some() || check.when == Some(When::During) }
 }
 
-pub fn has_written_limits(check: &Value) -> bool {
-    AVAILABILITY.iter().any(|field| !check["expect"][field].is_null())
-}
-
-/// The experiment of a round. `document` is that of `base`.
-pub fn apply(mut document: Document, base: &Experiment, groups: &[Group], round: &Round, back_off: Duration) -> Document {
+/// The checks and the length of a round.
+pub fn apply(base: &Experiment, groups: &[Group], round: &Round, back_off: Duration) -> (Vec<Check>, Duration) {
     // A share of failed requests is of the whole round, so a round in which it counts must not be much shorter than others.
     let least = if round.is_mild && round.faults.iter().all(|fault| fault.is_instant()) { 4 * TAIL } else { TAIL };
     let duration = round::end(&round.faults) + least;
-    let mut checks = document.0["checks"].as_sequence().cloned().unwrap_or_default();
-    for (check, written) in base.checks.iter().zip(&mut checks) {
+    let mut checks = base.checks.clone();
+    for check in &mut checks {
         let recovery = check.expect.within.map_or(RECOVERY, |within| within.0) + back_off;
-        if are_lifted(check, written, round) {
-            if let Some(expect) = written["expect"].as_mapping_mut() {
-                expect.retain(|field, _| AVAILABILITY.iter().all(|limit| field != limit));
-            }
-            written["expect"]["longestOutage"] = span((duration + recovery).min(MAX_DURATION));
+        if are_lifted(check, round) {
+            let longest_outage = Some(Span((duration + recovery).min(MAX_DURATION)));
+            check.expect = Expect { success: None, latency: None, longest_outage, ..check.expect };
         }
-        if check.expect.within.is_some() {
-            written["expect"]["within"] = span(recovery.min(MAX_DURATION));
+        if let Some(within) = &mut check.expect.within {
+            within.0 = recovery.min(MAX_DURATION);
         }
     }
     // The last reads and the next round need all replicas back.
     for owner in groups.iter().filter(|group| group.is_ready).flat_map(|group| &group.owner) {
         if checks.len() < MAX_CHECKS && base.checks.iter().all(|check| check.ready.as_ref() != Some(owner)) {
-            checks.push(map([("ready", owner.to_string().into())]));
+            checks.push(Check { ready: Some(owner.clone()), ..Check::default() });
         }
     }
-    document.0["checks"] = checks.into();
-    document.set_drawn(duration, &round.faults);
-    document
+    (checks, duration)
 }
 
 #[cfg(test)]
@@ -90,10 +78,7 @@ mod tests {
             "checks: [{http: {service: a}, expect: {success: 99%}}, {tcp: {service: a}}, {ready: sts/a, expect: {within: 9s}}]";
         let base = Experiment::parse_for_search("a", text.as_bytes()).unwrap();
         let groups = ["sts/a", "sts/b"].map(|owner| Group { owner: owner.parse().ok(), is_ready: true, ..Group::default() });
-        let checks = |is_mild| {
-            let document = apply(Document::of(&base).unwrap(), &base, &groups, &crash(is_mild), Duration::from_secs(20));
-            document.experiment("a").unwrap().checks
-        };
+        let checks = |is_mild| apply(&base, &groups, &crash(is_mild), Duration::from_secs(20)).0;
         assert_eq!(checks(true)[0].expect.limits().success, Some(990_000));
         for lifted in [&checks(false)[0], &checks(true)[1]].map(|check| check.expect.limits()) {
             assert_eq!((lifted.success, lifted.outage), (None, Some(200_000_000)));

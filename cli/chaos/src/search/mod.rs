@@ -5,7 +5,6 @@
 
 mod application;
 mod control_plane;
-pub mod document;
 mod groups;
 mod limits;
 pub mod replay;
@@ -31,7 +30,6 @@ use crate::session::{Done, Session};
 use crate::target::Target;
 use crate::terminal::{self, print, progress, verbatim};
 use crate::values::{Span, word};
-use document::{Document, span};
 use groups::Group;
 use round::Round;
 
@@ -54,19 +52,12 @@ pub struct Options<'a> {
 
 pub struct Search {
     base: Experiment,
-    document: Document,
     /// Empty for the control plane.
     pub groups: Vec<Group>,
     /// `None` stands for the faults of `base`.
     rounds: Vec<Option<Round>>,
     seed: u64,
     duration: Duration,
-}
-
-/// Why a round that passed leaves the search undecided: the system did not work at its start, which an earlier round may have caused.
-fn relapse(index: usize, verdict: Verdict, failed_start: Option<&str>) -> Option<String> {
-    let cause = failed_start.filter(|_| index > 0 && verdict == Verdict::Pass)?;
-    Some(format!("the checks passed, but only after a failed start: {cause}"))
 }
 
 impl Search {
@@ -104,36 +95,36 @@ impl Search {
         let of_file = Some(base.duration).filter(|span| base.faults.is_empty() && !span.0.is_zero());
         let duration = options.duration.or(of_file).map_or(DEFAULT_DURATION, |span| span.0);
         ensure!(duration.as_secs() >= 5, "a search must last at least 5s");
-        Ok(Self { document: Document::of(&base)?, base, groups, rounds, seed, duration })
+        Ok(Self { base, groups, rounds, seed, duration })
     }
 
     /// `pods` are those of the application as they are now.
     pub fn experiment(&self, index: usize, pods: &[Pod]) -> Result<Experiment> {
         let name = format!("round-{}", index + 1);
         let Some(round) = &self.rounds[index] else { return Ok(Experiment { name, ..self.base.clone() }) };
-        let mut document = self.document.clone();
-        document.0["description"] = round.description.as_str().into();
+        let mut experiment = Experiment {
+            name,
+            description: round.description.clone(),
+            faults: round.faults.clone(),
+            risks: Vec::new(),
+            not_tried: self.groups.iter().filter_map(|group| group.not_tried.clone()).collect(),
+            ..self.base.clone()
+        };
         if self.groups.is_empty() {
-            let fields = &mut document.0;
-            if self.base.workload().is_some_and(|workload| workload.pods) && fields["workload"]["extended"].is_null() {
-                fields["workload"]["extended"] = true.into();
+            if let Some(mut workload) = self.base.workload().filter(|workload| workload.pods) {
+                workload.extended.get_or_insert(true);
+                experiment.workload = Some(workload.into());
             }
-            if fields["thresholds"]["converge"].is_null() {
-                fields["thresholds"]["converge"] = span(CONVERGE);
-            }
-            if fields["keepOverlaps"].is_null() {
-                fields["keepOverlaps"] = true.into();
-            }
+            experiment.thresholds.converge.get_or_insert(Span(CONVERGE));
+            experiment.keep_overlaps.get_or_insert(true);
             // Drawn faults may take the stores' majority away.
-            if let Some(thresholds) = fields["thresholds"].as_mapping_mut() {
-                thresholds.remove("writeOutage");
-            }
-            document.set_drawn(Duration::from_secs(control_plane::ROUND_SECONDS), &round.faults);
+            experiment.thresholds.write_outage = None;
+            experiment.duration.0 = Duration::from_secs(control_plane::ROUND_SECONDS);
         } else {
-            document = limits::apply(document, &self.base, &self.groups, round, limits::back_off(pods, round));
+            (experiment.checks, experiment.duration.0) =
+                limits::apply(&self.base, &self.groups, round, limits::back_off(pods, round));
         }
-        let not_tried = self.groups.iter().filter_map(|group| group.not_tried.clone()).collect();
-        Ok(Experiment { not_tried, ..document.experiment(&name)? })
+        experiment.written()
     }
 
     fn seed_of(&self, index: usize) -> u64 {
@@ -173,12 +164,8 @@ impl Search {
             for risk in &experiment.risks {
                 progress(format_args!("Warning: {}: {}.", risk.workload, risk.finding));
             }
-            let mut done = session.run_with_retries(cluster, experiment, self.seed_of(index))?;
-            if let Some(reason) = relapse(index, done.report.verdict, done.failed_start.as_deref()) {
-                progress(format_args!("{} is undecided: {reason}", done.experiment.name));
-                done.report.verdict = Verdict::Unknown;
-                done.headline = reason;
-            } else if done.report.verdict == Verdict::Pass {
+            let done = session.run_with_retries(cluster, experiment, self.seed_of(index), index > 0)?;
+            if done.report.verdict == Verdict::Pass {
                 progress(format_args!("{} passed", done.experiment.name));
             } else {
                 session.print(done.text.clone());
@@ -215,8 +202,8 @@ impl Search {
             gaps.push(format!("the faults of later rounds ({})", Vec::from_iter(unused).join(", ")));
         }
         let drawn = || self.rounds[..all.len()].iter().flatten();
-        for (check, written) in self.base.checks.iter().zip(self.document.0["checks"].as_sequence().into_iter().flatten()) {
-            let lifted = drawn().filter(|round| limits::are_lifted(check, written, round)).count();
+        for check in &self.base.checks {
+            let lifted = drawn().filter(|round| limits::are_lifted(check, round)).count();
             if lifted > 0 {
                 gaps.push(format!(
                     "outages of {:?} in {}, in which it only had to recover",
@@ -253,18 +240,5 @@ impl Search {
             text.push(Line::from("  ").then(report::text::row(report)).plain("  ").hang().plain(&report.description));
         }
         text
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_failed_start_after_an_earlier_round_is_no_pass() {
-        assert!(relapse(1, Verdict::Pass, Some("db-0 is not ready")).unwrap().ends_with("db-0 is not ready"));
-        assert_eq!(relapse(0, Verdict::Pass, Some("db-0 is not ready")), None);
-        assert_eq!(relapse(1, Verdict::Fail, Some("db-0 is not ready")), None);
-        assert_eq!(relapse(1, Verdict::Pass, None), None);
     }
 }

@@ -3,7 +3,6 @@
 use anyhow::{Context as _, Result, ensure};
 use balsa_checks::{Verdict, counted};
 
-use super::document::Document;
 use super::groups::Group;
 use super::shrink;
 use crate::application::{Observed, Trace};
@@ -45,7 +44,7 @@ fn failures(report: &Report) -> impl Iterator<Item = Failure> {
 
 enum Outcome {
     /// With the experiment that failed, and whether its faults had to be moved to other pods.
-    Failed(Document, bool),
+    Failed(Box<Experiment>, bool),
     Passed,
     /// It could not be judged, or failed in another way.
     Other,
@@ -62,19 +61,20 @@ struct Replayer<'a> {
 
 impl Replayer<'_> {
     /// One try. The rotations share a clone, since another clone could give the role to yet another pod.
-    fn attempt(&mut self, document: &Document) -> Result<Outcome> {
+    fn attempt(&mut self, experiment: &Experiment) -> Result<Outcome> {
         ensure!(!self.session.is_interrupted(), "interrupted");
         let cluster = self.clones.fresh(self.session.runtime)?;
         let mut outcome = Outcome::Passed;
-        for (step, document) in shrink::rotations(document, self.groups).into_iter().enumerate() {
+        for (step, moved) in shrink::rotations(experiment, self.groups).into_iter().enumerate() {
             self.replays += 1;
-            let experiment = document.experiment(&format!("{}/replay-{}", self.original.experiment.name, self.replays))?;
+            let name = format!("{}/replay-{}", self.original.experiment.name, self.replays);
+            let experiment = Experiment { name, ..moved.clone() }.written()?;
             let faults = counted(experiment.faults.len(), "fault");
-            let Done { report, headline, .. } = self.session.run_with_retries(&cluster, experiment, self.original.seed)?;
+            let Done { report, headline, .. } = self.session.run_with_retries(&cluster, experiment, self.original.seed, false)?;
             ensure!(!self.session.is_interrupted(), "interrupted");
             progress(format_args!("replay {} with {faults}: {}: {headline}\n", self.replays, report.verdict));
             if failures(&report).any(|failure| failure == self.failure) {
-                return Ok(Outcome::Failed(document, step > 0));
+                return Ok(Outcome::Failed(moved.into(), step > 0));
             }
             match report.verdict {
                 Verdict::Pass => {}
@@ -86,8 +86,8 @@ impl Replayer<'_> {
     }
 
     /// `None` after an error. What was found until then is still worth printing.
-    fn attempt_or_stop(&mut self, document: &Document) -> Option<Outcome> {
-        self.attempt(document).inspect_err(|error| progress(format_args!("cannot replay: {error:#}"))).ok()
+    fn attempt_or_stop(&mut self, experiment: &Experiment) -> Option<Outcome> {
+        self.attempt(experiment).inspect_err(|error| progress(format_args!("cannot replay: {error:#}"))).ok()
     }
 }
 
@@ -110,24 +110,18 @@ fn tally(later: &[Outcome], is_original: bool) -> Vec<String> {
     lines
 }
 
-/// Refuses an experiment that could not be shrunk.
-pub fn check(experiment: &Experiment) -> Result<()> {
-    Document::of(experiment).map(drop)
-}
-
 /// Prints and saves the shortest experiment that fails as `original` did. `groups` are those of a search.
 pub fn shrink(session: &Session<'_>, clones: &Clones<'_>, groups: &[Group], original: &Done) -> Result<()> {
     let Done { experiment, report, seed, page, .. } = original;
     let failure = failures(report).min_by_key(|failure| failure.symptom).context("no check has failed")?;
     progress(format_args!("shrinking {}: replays on clones, with fewer faults; Ctrl-C prints the best so far", experiment.name));
     let mut replayer = Replayer { session, clones, groups, original, failure, replays: 0 };
-    let whole = Document::of(experiment)?;
-    let mut best = whole.clone();
+    let mut best = experiment.clone();
     let mut later = Vec::new();
     let mut repeats = false;
     while !repeats
         && later.len() + 1 < TRIES
-        && let Some(outcome) = replayer.attempt_or_stop(&whole)
+        && let Some(outcome) = replayer.attempt_or_stop(experiment)
     {
         repeats = matches!(outcome, Outcome::Failed(..));
         later.push(outcome);
@@ -138,9 +132,9 @@ pub fn shrink(session: &Session<'_>, clones: &Clones<'_>, groups: &[Group], orig
         if !repeats {
             return None;
         }
-        match replayer.attempt_or_stop(&shrink::subset(&whole, experiment, kept))? {
-            Outcome::Failed(document, _) => {
-                best = document;
+        match replayer.attempt_or_stop(&shrink::subset(experiment, kept))? {
+            Outcome::Failed(smaller, _) => {
+                best = *smaller;
                 later.clear();
                 return Some(true);
             }
@@ -158,7 +152,7 @@ pub fn shrink(session: &Session<'_>, clones: &Clones<'_>, groups: &[Group], orig
     if kept.len() > 1 && (!is_complete || undecided > 0) {
         lines.push("Fewer faults may do: not every subset was tried and judged.".to_owned());
     }
-    let text = String::from_iter(lines.iter().map(|line| format!("# {line}\n"))) + &best.experiment("")?.source;
+    let text = String::from_iter(lines.iter().map(|line| format!("# {line}\n"))) + &best.to_yaml()?;
     let file = page.with_file_name("shortest.yaml");
     report::write(&file, &text)?;
     let command = clones.source.hint(&format!("chaos run {} --seed {seed} --clone", shell_word(&file.to_string_lossy())));
@@ -172,7 +166,7 @@ mod tests {
 
     #[test]
     fn only_the_same_failure_is_counted() {
-        let lines = tally(&[Outcome::Other, Outcome::Passed, Outcome::Failed(Document(Default::default()), true)], false);
+        let lines = tally(&[Outcome::Other, Outcome::Passed, Outcome::Failed(Box::default(), true)], false);
         assert_eq!(lines[0], "It failed in 2 of 4 tries.");
         assert!(lines[1].starts_with("In 1 of them") && lines[2].starts_with("1 of the tries"), "{lines:?}");
     }

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::application::named;
-use super::document::{Document, span};
 use super::groups::Group;
-use super::limits::has_written_limits;
 use super::round;
 use crate::experiment::{EXTENDED_SECONDS, Experiment};
+use crate::fault::Fault;
+use crate::target::Target;
 
 /// The most subsets that are tried.
 pub const MAX_SUBSETS: usize = 10;
@@ -45,59 +45,62 @@ pub fn reduce(count: usize, limit: usize, mut fails: impl FnMut(&[usize]) -> Opt
     (kept, true)
 }
 
-/// The experiment with only these faults, and without the time that the others took before and after them.
-pub fn subset(document: &Document, experiment: &Experiment, kept: &[usize]) -> Document {
-    let mut smaller = document.clone();
-    if kept.len() == experiment.faults.len() {
-        return smaller;
+/// The experiment with only these faults.
+pub fn with_faults(experiment: &Experiment, kept: &[usize]) -> Experiment {
+    Experiment {
+        description: format!("{} of the {} faults of {}.", kept.len(), experiment.faults.len(), experiment.name),
+        faults: kept.iter().map(|index| experiment.faults[*index].clone()).collect(),
+        ..experiment.clone()
     }
-    smaller.0["description"] = format!("{} of the {} faults of {}.", kept.len(), experiment.faults.len(), experiment.name).into();
-    smaller.0["faults"] = kept.iter().map(|index| document.0["faults"][index].clone()).collect();
+}
+
+/// The same, without the time that the others took before and after them.
+pub fn subset(experiment: &Experiment, kept: &[usize]) -> Experiment {
+    if kept.len() == experiment.faults.len() {
+        return experiment.clone();
+    }
+    let mut smaller = with_faults(experiment, kept);
     for (place, pair) in kept.windows(2).enumerate() {
         // Faults that had a recovery between them must not come together.
-        if experiment.faults[pair[0] + 1..pair[1]].iter().any(|fault| fault.after_recovery) {
-            smaller.0["faults"][place + 1]["afterRecovery"] = true.into();
-        }
+        smaller.faults[place + 1].after_recovery |=
+            experiment.faults[pair[0] + 1..pair[1]].iter().any(|fault| fault.after_recovery);
     }
     let workload = experiment.workload().unwrap_or_default();
     // In a shorter run the same failed requests would be a greater share. A workload's load has times of its own.
-    if document.0["checks"].as_sequence().is_some_and(|checks| checks.iter().any(has_written_limits)) || !workload.load.is_empty()
-    {
+    if experiment.checks.iter().any(|check| check.expect.has_limits()) || !workload.load.is_empty() {
         return smaller;
     }
-    let faults = Vec::from_iter(kept.iter().map(|index| experiment.faults[*index].clone()));
-    let earlier = faults.iter().map(|fault| fault.at.0).min().unwrap_or_default().saturating_sub(LEAD);
-    for (index, fault) in faults.iter().enumerate() {
-        smaller.0["faults"][index]["at"] = span(fault.at.0 - earlier);
+    let earlier = smaller.faults.iter().map(|fault| fault.at.0).min().unwrap_or_default().saturating_sub(LEAD);
+    for fault in &mut smaller.faults {
+        fault.at.0 -= earlier;
     }
     let tail = experiment.duration.0.saturating_sub(round::end(&experiment.faults));
-    let least = if workload.extended { Duration::from_secs(EXTENDED_SECONDS) } else { LEAD };
-    smaller.0["for"] = span((round::end(&faults) - earlier + tail).max(least));
+    let least = if workload.is_extended() { Duration::from_secs(EXTENDED_SECONDS) } else { LEAD };
+    smaller.duration.0 = (round::end(&smaller.faults) + tail).max(least);
     smaller
 }
 
 /// A drawn experiment, and then the same with each named pod replaced by the next of its group, by the one after that, and so
 /// on. A clone's pods restart, so the role that mattered may have gone to another replica.
-pub fn rotations(document: &Document, groups: &[Group]) -> Vec<Document> {
-    let mut all = vec![document.clone()];
+pub fn rotations(experiment: &Experiment, groups: &[Group]) -> Vec<Experiment> {
+    let mut all = vec![experiment.clone()];
     for step in 1..groups.iter().map(|group| group.pods.len()).max().unwrap_or(0) {
-        let successor = |target: &str| {
-            groups.iter().find_map(|Group { pods, .. }| {
-                let index = pods.iter().position(|pod| named(pod).to_string() == target)?;
-                Some(named(&pods[(index + step) % pods.len()]).to_string())
-            })
+        let moved = |target: &Target| {
+            let successor = groups.iter().find_map(|Group { pods, .. }| {
+                let index = pods.iter().position(|pod| named(pod) == *target)?;
+                Some(named(&pods[(index + step) % pods.len()]))
+            });
+            successor.unwrap_or_else(|| target.clone())
         };
-        let mut moved = document.clone();
-        for fault in moved.0["faults"].as_sequence_mut().into_iter().flatten() {
-            for field in ["target", "from"] {
-                if let Some(pod) = fault[field].as_str().and_then(successor) {
-                    fault[field] = pod.into();
-                }
-            }
-        }
-        if all.iter().all(|earlier| earlier.0["faults"] != moved.0["faults"]) {
-            moved.0["description"] = "The faults of a round, moved to other replicas.".into();
-            all.push(moved);
+        let with_successors = |fault: &Fault| Fault {
+            target: fault.target.as_ref().map(moved),
+            from: fault.from.as_ref().map(moved),
+            ..fault.clone()
+        };
+        let faults = Vec::from_iter(experiment.faults.iter().map(with_successors));
+        if all.iter().all(|earlier| earlier.faults != faults) {
+            let description = "The faults of a round, moved to other replicas.".to_owned();
+            all.push(Experiment { description, faults, ..experiment.clone() });
         }
     }
     all
@@ -132,17 +135,15 @@ mod tests {
         assert_eq!(reduce(2, MAX_SUBSETS, |_| None), (vec![0, 1], false));
     }
 
-    fn parsed(check: &str) -> (Document, Experiment) {
+    fn parsed(check: &str) -> Experiment {
         let faults = "[{at: 2s, fault: kill, target: 'pod:a'}, {at: 40s, fault: pause, target: 'pod:b', for: 10s}]";
-        let experiment = Experiment::parse("x", format!("for: 53s\nchecks: [{check}]\nfaults: {faults}").as_bytes()).unwrap();
-        (Document::of(&experiment).unwrap(), experiment)
+        Experiment::parse("x", format!("for: 53s\nchecks: [{check}]\nfaults: {faults}").as_bytes()).unwrap()
     }
 
     #[test]
     fn idle_time_goes_unless_a_limit_depends_on_it() {
         let times = |check| {
-            let (document, experiment) = parsed(check);
-            let smaller = subset(&document, &experiment, &[1]).experiment("x").unwrap();
+            let smaller = subset(&parsed(check), &[1]);
             [smaller.faults[0].at, smaller.duration].map(|span| span.0.as_secs())
         };
         assert_eq!(times("{ready: sts/a}"), [5, 18]);
@@ -152,10 +153,9 @@ mod tests {
     #[test]
     fn faults_move_together_through_the_replicas() {
         let group = Group { pods: ["a", "b", "c"].map(str::to_owned).into(), ..Group::default() };
-        let targets = |document: &Document| {
-            String::from_iter(document.experiment("x").unwrap().faults.iter().map(|fault| fault.target().to_string()))
-        };
-        let all = rotations(&parsed("{ready: sts/a}").0, &[group]);
+        let targets =
+            |experiment: &Experiment| String::from_iter(experiment.faults.iter().map(|fault| fault.target().to_string()));
+        let all = rotations(&parsed("{ready: sts/a}"), &[group]);
         assert_eq!(Vec::from_iter(all.iter().map(targets)), ["pod:apod:b", "pod:bpod:c", "pod:cpod:a"]);
     }
 }

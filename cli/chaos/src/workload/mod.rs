@@ -118,7 +118,7 @@ pub async fn prepare_clients(writer: &Client, store: &Channel, namespace: &str, 
 pub async fn install(cluster: &Cluster, namespace: &str, settings: &experiment::Workload) -> Result<()> {
     prepare_clients(&cluster.writer(), &cluster.stores[0].1, namespace, settings).await?;
     let mut objects = pods::objects();
-    if settings.extended {
+    if settings.is_extended() {
         extended::extend(&mut objects, &extended::claim(cluster).await?);
     }
     for object in objects.iter().filter(|_| settings.pods) {

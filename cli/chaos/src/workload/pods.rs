@@ -84,7 +84,7 @@ pub fn objects() -> Vec<Value> {
 
 /// Makes each kind of change once, so that the first fault meets all of them in progress.
 pub async fn first_changes(workload: &Workload<'_>) -> Result<()> {
-    if workload.settings.extended {
+    if workload.settings.is_extended() {
         extended::first_changes(workload).await?;
     }
     // The budget's status lags behind its pods, and a long fault may forbid every later eviction. Without any, the check is undecided.
@@ -147,7 +147,7 @@ async fn replace_job(workload: &Workload<'_>, turn: usize) -> Result<()> {
     template["spec"]["nodeSelector"] = json!({"kubernetes.io/hostname": node});
     let share = Quantity::lenient(&storage.0).units() / 100 * 51;
     template["spec"]["containers"][0]["resources"]["requests"]["ephemeral-storage"] = json!(share.to_string());
-    if workload.settings.extended {
+    if workload.settings.is_extended() {
         // So volumes are provisioned and deleted during the faults.
         let ephemeral = json!({"volumeClaimTemplate": {"spec": extended::claim(cluster).await?}});
         template["spec"]["volumes"] = json!([{"name": "www", "ephemeral": ephemeral}]);

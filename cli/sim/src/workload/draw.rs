@@ -187,12 +187,12 @@ impl Plan {
         let second =
             if favourite == Theme::Taints { Theme::BarePods } else { dice.pick(&[favourite, favourite, Theme::Database, any]) };
         let is_enabled = |theme: &Theme| match size {
-            _ if settings.extended || *theme == favourite => true,
+            _ if settings.is_extended() || *theme == favourite => true,
             Size::Small => *theme == second,
             // Experiments can count on these two as targets.
             Size::Large => [Theme::Web, Theme::Database].contains(theme) || dice.one_in(rarity),
         };
-        let themes = Theme::DRAWN.into_iter().filter(is_enabled).chain(settings.extended.then_some(Theme::Crowd));
+        let themes = Theme::DRAWN.into_iter().filter(is_enabled).chain(settings.is_extended().then_some(Theme::Crowd));
         let themes = Vec::from_iter(themes.filter(|_| settings.pods));
         let nodes_filled = match size {
             _ if themes.is_empty() => 0,
@@ -240,7 +240,7 @@ mod tests {
     #[test]
     fn an_experiment_can_ask_for_all_workloads_or_none() {
         assert_eq!(
-            Plan::draw(1, Size::Small, &Workload { extended: true, ..Workload::default() }).themes,
+            Plan::draw(1, Size::Small, &Workload { extended: Some(true), ..Workload::default() }).themes,
             [&Theme::DRAWN[..], &[Theme::Crowd]].concat()
         );
         assert_eq!(turns(1, &Workload { pods: false, ..Workload::default() }), []);

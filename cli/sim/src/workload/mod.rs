@@ -78,7 +78,7 @@ pub async fn run(
         let began = now();
         let disturbed = async {
             let injections = beside(faults(), user.act().boxed_local()).await;
-            let end = settling.settle(micros(experiment.thresholds.converge.0)).boxed_local().await;
+            let end = settling.settle(micros(experiment.thresholds.converge())).boxed_local().await;
             (injections, end)
         };
         let (injections, end) = beside(disturbed, clients.run(start).boxed_local()).await;

@@ -29,13 +29,14 @@ struct Outage<'a> {
 }
 
 /// A `cas` that fails without an error has found another value, which is a correct answer.
-fn is_served(access: &Access) -> bool {
+pub(super) fn is_served(access: &Access) -> bool {
     access.is_ok() || access.function == Function::Cas && access.completion == Completion::Fail && access.error.is_none()
 }
 
 /// The operations of the run that have ended.
 fn ended(history: &History) -> impl Iterator<Item = &Access> {
-    history.accesses.iter().filter(|access| access.called >= history.origin && !access.is_open())
+    let of_workload = history.accesses.iter().filter(|access| !history.extra_readers.contains(&access.client));
+    of_workload.filter(|access| access.called >= history.origin && !access.is_open())
 }
 
 pub fn samples(history: &History) -> Vec<Sample> {

@@ -16,6 +16,9 @@ struct Entry {
     line: Line,
 }
 
+/// Added to all times, since those before the start of a run are negative.
+const ZERO: Micros = 86_400_000_000;
+
 /// The keys of JSON's objects are strings, and those of Jepsen's maps are keywords.
 fn next_value(reader: &mut Reader) -> Result<Value, String> {
     if !reader.rest.strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with('"')) {
@@ -39,7 +42,10 @@ fn next_entry(reader: &mut Reader, number: usize) -> Result<Option<Entry>, Strin
     if value["process"] == "nemesis" {
         return Ok(None);
     }
-    let at = value["time"].as_u64().unwrap_or(0) / 1000;
+    let at = match value["time"].as_i64() {
+        Some(nanos) => ZERO.saturating_add_signed(nanos / 1000),
+        None => ZERO,
+    };
     Ok(Some(Entry { number, at, line: Line::of(value)? }))
 }
 
@@ -76,7 +82,7 @@ fn has_key(Entry { line, .. }: &Entry) -> bool {
 
 fn history(model: Model, entries: Vec<Entry>) -> Result<History, String> {
     let mut log = Log::new(model);
-    log.history.origin = entries.first().map_or(0, |first| first.at.saturating_sub(1));
+    log.history.origin = entries.first().map_or(0, |first| first.at.max(ZERO) - 1);
     for Entry { number, at, line } in entries {
         log.add(0, at, line, Some(number)).map_err(|cause| format!("line {number}: {cause}"))?;
     }

@@ -8,6 +8,7 @@ mod durability;
 mod edn;
 #[cfg(test)]
 mod elle_tests;
+pub mod exposure;
 pub mod figures;
 pub mod file;
 #[cfg(test)]
@@ -15,6 +16,7 @@ mod history_tests;
 pub mod lines;
 mod list;
 mod overlap;
+pub mod rate;
 pub mod recovery;
 mod register;
 mod set;
@@ -26,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use balsa_checks_list::transactions::{end_of, short};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub use crate::history::export::Completion;
@@ -37,7 +39,7 @@ pub use transactions::Isolation;
 use transactions::Step;
 
 /// What a client's operations act on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Model {
     /// `write`, `cas` and `read` must be linearizable, key by key.
@@ -174,6 +176,8 @@ pub struct History {
     pub clients: Vec<String>,
     /// The replica behind a client, where that is known.
     pub replicas: BTreeMap<usize, String>,
+    /// The clients that only read. They count for no figure or limit, which are about the user's workload.
+    pub extra_readers: BTreeSet<usize>,
     /// In the order of their calls.
     pub accesses: Vec<Access>,
     /// Of a log: from the first to the last line of each of its streams.
@@ -232,6 +236,11 @@ impl History {
     /// Whether something is missing on every replica, although a later write has reached each. Lag seldom explains that.
     pub fn has_hole(&self, rules: Rules) -> bool {
         durability::has_hole(self, rules)
+    }
+
+    /// Of a set: by replica, how many reads lacked an element that had been acknowledged before they began.
+    pub fn stale_reads(&self) -> BTreeMap<&str, usize> {
+        set::stale_reads(self)
     }
 
     /// What a PASS does not cover.

@@ -113,7 +113,7 @@ fn needs(ending: &Ending, rules: Rules) -> Vec<Need<'_>> {
     needs
 }
 
-pub(super) fn check(history: &History, rules: Rules) -> Checked {
+pub fn check(history: &History, rules: Rules) -> Checked {
     let recovered = history.ending.iter().flat_map(|end| needs(end, rules).into_iter().map(|need| need.check(history, end)));
     // Concurrent transactions depend on each other too, which their checker requires.
     let is_later = |read: &Access, written| read.called > written || read.function == Function::Txn;

@@ -1,6 +1,6 @@
 //! Do the reads of a set have only what was added? `durability.rs` checks that nothing is missing.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde_json::Value;
 
@@ -30,4 +30,17 @@ pub(super) fn check(history: &History) -> Checked {
         return Err(Problem::violated(history.with_replica(reason, read), operations));
     }
     Ok(())
+}
+
+pub(super) fn stale_reads(history: &History) -> BTreeMap<&str, usize> {
+    let mut adds = Vec::from_iter(history.successes().filter(|access| access.is_write()));
+    adds.sort_by_key(|add| add.returned);
+    let mut counts = BTreeMap::new();
+    for read in history.reads() {
+        let elements: HashSet<&Value> = read.elements().iter().collect();
+        if adds.iter().take_while(|add| add.returned < read.called).any(|add| !elements.contains(&add.value)) {
+            *counts.entry(history.replica(read)).or_default() += 1;
+        }
+    }
+    counts
 }

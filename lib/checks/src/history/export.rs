@@ -14,7 +14,7 @@ pub struct Exported {
     pub input: Value,
     pub output: Value,
     pub called: u64,
-    /// Ignored with [`Completion::Info`].
+    /// With [`Completion::Info`], when the client gave up.
     pub returned: u64,
     pub completion: Completion,
     /// The replica that the client used.
@@ -44,32 +44,54 @@ fn steps_to_edn(steps: &[Value]) -> String {
     format!("[{}]", steps.iter().map(step).collect::<Vec<_>>().join(" "))
 }
 
-/// `{:index 7, :time 1200000, :process 1, :type :invoke, :f :txn, :value {…}}`, in the order of `:time`, which is in nanoseconds.
-/// As Jepsen requires, a client goes on as a new process after an `:info`.
+/// A fault, for the entries of Jepsen's process `:nemesis`. Its times are those of the run.
+pub struct Nemesis {
+    pub label: String,
+    pub from: u64,
+    pub to: u64,
+}
+
 pub fn edn(operations: impl IntoIterator<Item = impl Into<Exported>>) -> String {
-    let mut operations: Vec<Exported> = operations.into_iter().map(Into::into).collect();
+    edn_of_run(operations.into_iter().map(Into::into).collect(), 0, &[])
+}
+
+/// `{:index 7, :time 1200000, :process 1, :type :invoke, :f :txn, :value {…}}`, in the order of `:time`. That is in nanoseconds
+/// since `origin`, the start of the run. As Jepsen requires, a client goes on as a new process after an `:info`.
+pub fn edn_of_run(mut operations: Vec<Exported>, origin: u64, faults: &[Nemesis]) -> String {
     operations.sort_by_key(|operation| operation.called);
     let clients = operations.iter().map(|operation| operation.client + 1).max().unwrap_or(0);
-    let (mut processes, mut entries) = (HashMap::new(), Vec::new());
-    for operation @ Exported { client, input, output, called, returned, completion, .. } in &operations {
+    let last_call = operations.last().map_or(0, |last| last.called);
+    let mut processes = HashMap::new();
+    let mut entries = Vec::new();
+    for operation @ Exported { client, function, input, output, called, returned, completion, .. } in &operations {
         let process = processes.entry(client).or_insert(*client);
-        entries.push((*called, *process, "invoke", operation, input));
+        let fields = |kind: &str, value: &Value| {
+            let value =
+                value.as_array().filter(|_| *function == "txn").map_or_else(|| to_edn(value), |steps| steps_to_edn(steps));
+            let mut fields = format!(":process {process}, :type :{kind}, :f :{function}, :value {value}");
+            fields.extend(operation.node.iter().map(|node| format!(", :node {}", json!(node))));
+            fields.extend(operation.error.iter().filter(|_| kind != "invoke").map(|error| format!(", :error {}", json!(error))));
+            fields
+        };
+        entries.push((*called, fields("invoke", input)));
         entries.push(match completion {
-            Completion::Ok => (*returned, *process, "ok", operation, output),
-            Completion::Fail => (*returned, *process, "fail", operation, input),
-            Completion::Info => (*called, std::mem::replace(process, *process + clients), "info", operation, input),
+            Completion::Ok => (*returned, fields("ok", output)),
+            Completion::Fail => (*returned, fields("fail", input)),
+            Completion::Info => (*returned.min(&last_call), fields("info", input)),
         });
+        if *completion == Completion::Info {
+            *process += clients;
+        }
     }
-    entries.sort_by_key(|(at, ..)| *at);
-    let line = |(index, (at, process, kind, operation, value)): (usize, (u64, usize, &str, &Exported, &Value))| {
-        let time = at.saturating_mul(1000);
-        let function = operation.function;
-        let value = value.as_array().filter(|_| function == "txn").map_or_else(|| to_edn(value), |steps| steps_to_edn(steps));
-        let mut line =
-            format!("{{:index {index}, :time {time}, :process {process}, :type :{kind}, :f :{function}, :value {value}");
-        line.extend(operation.node.iter().map(|node| format!(", :node {}", json!(node))));
-        line.extend(operation.error.iter().filter(|_| kind != "invoke").map(|error| format!(", :error {}", json!(error))));
-        line + "}\n"
+    for Nemesis { label, from, to } in faults {
+        // Jepsen's plots expect two entries for each: its invocation and its completion.
+        for (function, at) in [("start", from), ("start", from), ("stop", to), ("stop", to)] {
+            entries.push((origin + at, format!(":process :nemesis, :type :info, :f :{function}, :value {}", json!(label))));
+        }
+    }
+    entries.sort_by_key(|(at, _)| *at);
+    let line = |(index, (at, fields)): (usize, (u64, String))| {
+        format!("{{:index {index}, :time {}, {fields}}}\n", (i128::from(at) - i128::from(origin)) * 1000)
     };
     entries.into_iter().enumerate().map(line).collect()
 }
@@ -162,11 +184,22 @@ mod tests {
         let put = r#":f :txn, :value {:compare [], :else [], :then [{:lease 0, :put "k", :value "a\""}]}}"#;
         let expected = [
             format!("{{:index 0, :time 1000, :process 0, :type :invoke, {put}"),
-            format!("{{:index 1, :time 1000, :process 0, :type :info, {put}"),
+            format!("{{:index 1, :time 2000, :process 0, :type :info, {put}"),
             "{:index 2, :time 2000, :process 1, :type :invoke, :f :grant, :value {:grant 7}}".to_owned(),
             "{:index 3, :time 3000, :process 1, :type :fail, :f :grant, :value {:grant 7}}".to_owned(),
         ];
         assert_eq!(edn(&history()).lines().collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn faults_and_operations_have_the_clock_of_the_run() {
+        let fault = Nemesis { label: "kill db".to_owned(), from: 0, to: 5 };
+        let text = edn_of_run(history().iter().map(Into::into).collect(), 2, &[fault]);
+        assert!(text.starts_with("{:index 0, :time -1000, :process 0, :type :invoke"), "{text}");
+        assert!(
+            text.ends_with("{:index 7, :time 5000, :process :nemesis, :type :info, :f :stop, :value \"kill db\"}\n"),
+            "{text}"
+        );
     }
 
     #[test]

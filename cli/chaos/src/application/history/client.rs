@@ -1,4 +1,4 @@
-//! `history` with a command: the user's client performs the operations that it is sent, and the tool records them.
+//! `history` with a command or a protocol: a client performs the operations that it is sent, and the tool records them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashSet};
@@ -20,6 +20,8 @@ use super::generator::{Generator, KEYS_PER_RUN, Request};
 use super::replicas::Replicas;
 use super::session::{End, Session};
 use super::{Demands, SHORT_WAIT};
+use crate::application::builtin::Database;
+use crate::application::recovery::Judgement;
 use crate::application::{Context, Monitor, Observed, POLL, STEADY};
 use crate::clock::Clock;
 use crate::cluster::retry;
@@ -49,39 +51,61 @@ enum Phase {
     Recovery(Micros),
 }
 
+/// What a session is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Task {
+    /// With its number among those of its pod.
+    Client(usize),
+    /// It only reads, so that no write can block it.
+    Reader,
+}
+
 pub struct Clients<'a> {
     context: Context<'a>,
     client: &'a Client,
     demands: Demands<'a>,
     replicas: Replicas<'a>,
+    /// For a built-in client.
+    database: Option<Database>,
     /// Clients per pod.
     copies: usize,
     start: Instant,
     phase: Cell<Phase>,
     history: RefCell<History>,
     generator: RefCell<Generator>,
+    /// By pod, the readers that were started before the faults; or why there are none.
+    readers: RefCell<Result<BTreeMap<String, Session<'a>>, String>>,
+    /// The reads that the tool has added to the workload. They do not count against its limit.
+    extra_reads: Cell<usize>,
     /// Why the history has ended early, such as a line that is no answer.
     defect: RefCell<Option<String>>,
 }
 
 pub(super) async fn start<'a>(context: Context<'a>, client: &'a Client, pods: Pods, demands: Demands<'a>) -> Result<Clients<'a>> {
+    let database = Database::of(context.cluster, context.namespace, client).await?;
     let replicas = Replicas::find(context, pods).await?;
     let copies = client.copies(replicas.count());
     let count = copies * replicas.count();
     ensure!(count <= MAX_SESSIONS, "{count} clients are more than the limit of {MAX_SESSIONS}");
     // Not by the seed: a repeated run needs new keys too. They fit a signed 32-bit column.
     let first_key = rand::random_range(1..100_000) * KEYS_PER_RUN;
-    let generator = RefCell::new(Generator::new(demands.rules, first_key));
+    let generator = RefCell::new(Generator::new(demands.rules, client.has_keys(), first_key));
+    if let Some(database) = &database {
+        context.databases.set_up(context.cluster, database).await?;
+    }
     let clients = Clients {
         context,
         client,
         demands,
         replicas,
+        database,
         copies,
         start: Instant::now(),
         phase: Cell::new(Phase::Quiet),
         history: RefCell::default(),
         generator,
+        readers: RefCell::new(Err("`readers` is false".to_owned())),
+        extra_reads: Cell::new(0),
         defect: RefCell::default(),
     };
     let confirmed = clients.confirm().await;
@@ -101,25 +125,32 @@ impl<'a> Clients<'a> {
     }
 
     /// A client that cannot start is recorded as a read that failed.
-    async fn open(&self, pod: &str, copy: usize) -> Result<Session<'a>> {
+    async fn open(&self, pod: &str, task: Task) -> Result<Session<'a>> {
         let cluster = self.context.cluster;
-        let exec =
-            async { Exec::start(cluster, &self.replicas.container(pod).await?.container, &self.client.command, true).await };
+        let exec = async {
+            let container = self.replicas.container(pod).await?;
+            match &self.database {
+                Some(database) => self.context.databases.start_client(cluster, database, &container).await,
+                None => Exec::start(cluster, &container.container, &self.client.command, true).await,
+            }
+        };
         let exec =
             timeout(self.client.timeout() + START, exec).await.unwrap_or_else(|_| Err(anyhow!("the engine does not answer")));
-        let name = if self.copies > 1 { format!("{pod} #{}", copy + 1) } else { pod.to_owned() };
+        let name = match task {
+            Task::Reader => format!("{pod} reader"),
+            Task::Client(copy) if self.copies > 1 => format!("{pod} #{}", copy + 1),
+            Task::Client(_) => pod.to_owned(),
+        };
         let mut history = self.history.borrow_mut();
         let client = history.clients.len();
         history.clients.push(name.clone());
         history.replicas.insert(client, pod.to_owned());
+        if task == Task::Reader {
+            history.extra_readers.insert(client);
+        }
         let exec = exec.context("the client cannot start").inspect_err(|error| {
-            let Request { function, value } = self.generator.borrow().read();
-            let error = Some(one_line(&format!("{error:#}")));
-            history.accesses.push(Access {
-                completion: Completion::Fail,
-                error,
-                ..Access::new(client, function, value, self.now())
-            });
+            let read = self.generator.borrow().read().access(client, self.now());
+            history.accesses.push(Access { completion: Completion::Fail, error: Some(one_line(&format!("{error:#}"))), ..read });
         })?;
         Ok(Session { cluster, exec, client, name, lines: 0 })
     }
@@ -133,22 +164,18 @@ impl<'a> Clients<'a> {
 
     fn pause(&self) -> Duration {
         let every = self.client.every();
-        match self.phase.get() {
-            Phase::Quiet => SHORT_PAUSE,
-            // All clients begin at the same moments, or short operations would seldom overlap.
-            _ if self.client.needs_conflicts() => every - Duration::from_micros(self.now() % micros(every)),
-            _ => every,
-        }
+        // All clients begin at the same moments, or short operations would seldom overlap.
+        if self.client.needs_conflicts() { every - Duration::from_micros(self.now() % micros(every)) } else { every }
     }
 
-    /// After an error the session is of no more use: an answer may still come.
-    async fn perform(&self, session: &mut Session<'_>, request: &Request) -> Result<Access> {
+    /// Pauses afterwards. After an error the session is of no more use: an answer may still come.
+    async fn perform(&self, session: &mut Session<'_>, request: &Request, pause: impl Fn() -> Duration) -> Result<Access> {
         let index = self.history.borrow().accesses.len();
-        if index >= MAX_ACCESSES {
+        if index >= MAX_ACCESSES + self.extra_reads.get() {
             return Err(self.end(End::Nonsense(format!("more than the limit of {MAX_ACCESSES} operations: raise `every`"))));
         }
         // If the run ends meanwhile, the operation stays in the history with an unknown outcome.
-        let mut access = Access::new(session.client, request.function, request.value.clone(), self.now());
+        let mut access = request.access(session.client, self.now());
         self.history.borrow_mut().accesses.push(access.clone());
         let is_starting = session.lines == 0 && self.phase.get() != Phase::Faults;
         let limit = self.client.timeout() + if is_starting { START } else { Duration::ZERO };
@@ -162,7 +189,7 @@ impl<'a> Clients<'a> {
         }
         self.history.borrow_mut().accesses[index] = access.clone();
         asked?;
-        session.pause(self.pause()).await.map_err(|end| self.end(end))?;
+        session.pause(pause()).await.map_err(|end| self.end(end))?;
         Ok(access)
     }
 
@@ -174,9 +201,9 @@ impl<'a> Clients<'a> {
         }
         let mut session = match kept.take() {
             Some(session) => session,
-            None => self.open(pod, 0).await?,
+            None => self.open(pod, Task::Client(0)).await?,
         };
-        let access = self.perform(&mut session, request).await?;
+        let access = self.perform(&mut session, request, || SHORT_PAUSE).await?;
         ensure!(access.is_ok(), access.error.unwrap_or_else(|| "the client's answer has no `error`".to_owned()));
         *kept = Some(session);
         Ok(())
@@ -206,7 +233,46 @@ impl<'a> Clients<'a> {
             }
             result
         };
-        retry(STEADY, first_writes).await.context("no client can write")
+        retry(STEADY, first_writes).await.context("no client can write")?;
+        self.generator.borrow_mut().keep_first_register();
+        if self.client.has_readers() && !self.has_defect() {
+            let readers = join_all(sessions.into_iter().map(|(pod, first)| self.start_reader(pod, first))).await;
+            let readers = readers.into_iter().collect::<Result<_>>().map_err(|error| one_line(&format!("{error:#}")));
+            // What a second copy prints need not be an answer.
+            let readers = self.defect.take().map_or(readers, Err);
+            *self.readers.borrow_mut() = readers.map_err(|cause| format!("the client cannot run twice in a pod: {cause}"));
+        }
+        Ok(())
+    }
+
+    /// Starts a second client in a pod. The first one has to work before and after.
+    async fn start_reader(&self, pod: String, mut first: Option<Session<'a>>) -> Result<(String, Session<'a>)> {
+        let read = self.generator.borrow().read();
+        self.attempt(&pod, &mut first, &read).await?;
+        let mut reader = Some(self.open(&pod, Task::Reader).await?);
+        self.attempt(&pod, &mut reader, &read).await?;
+        self.attempt(&pod, &mut first, &read).await?;
+        Ok((pod, reader.context("it has exited")?))
+    }
+
+    async fn read_extra(&self, session: &mut Session<'_>, request: &Request, pause: Duration) -> Result<Access> {
+        self.extra_reads.set(self.extra_reads.get() + 1);
+        self.perform(session, request, || pause).await
+    }
+
+    /// Returns when the session has to be replaced.
+    async fn drive_reader(&self, mut session: Session<'_>, replica: usize, rng: &mut Xoshiro256PlusPlus) {
+        let pod = self.replicas.name(replica);
+        let mut last_success = self.now();
+        while !self.has_defect() && self.replicas.name(replica) == pod {
+            let request = self.generator.borrow().any_read(rng);
+            let pause = self.client.every().saturating_mul(self.generator.borrow().reader_pauses());
+            match self.read_extra(&mut session, &request, pause).await {
+                Ok(access) if access.is_ok() => last_success = access.returned,
+                Ok(access) if access.returned <= last_success + STUCK => {}
+                _ => return,
+            }
+        }
     }
 
     /// Returns when the session has to be replaced.
@@ -221,8 +287,18 @@ impl<'a> Clients<'a> {
             if let Phase::Recovery(since) = self.phase.get() {
                 must_read |= last_read <= since && self.now() > since;
             }
-            let request = if must_read { self.generator.borrow().read() } else { self.generator.borrow_mut().choose(rng) };
-            let Ok(access) = self.perform(&mut session, &request).await else { return };
+            let read = self.generator.borrow().read();
+            let request = if must_read { read.clone() } else { self.generator.borrow_mut().choose(rng) };
+            // So would a write after a loss without any error. A read right before it leaves a loss hardly any time.
+            let may_hide_loss = self.generator.borrow().may_hide_loss(&request);
+            if may_hide_loss {
+                let Ok(access) = self.read_extra(&mut session, &read, Duration::ZERO).await else { return };
+                if !access.is_ok() {
+                    has_failed = true;
+                    continue;
+                }
+            }
+            let Ok(access) = self.perform(&mut session, &request, || self.pause()).await else { return };
             has_failed = !access.is_ok();
             if access.is_ok() && access.is_read() {
                 last_read = access.called;
@@ -237,13 +313,18 @@ impl<'a> Clients<'a> {
         }
     }
 
-    async fn work(&self, replica: usize, copy: usize, seed: u64) {
+    async fn work(&self, replica: usize, task: Task, seed: u64) {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
         while !self.has_defect() {
-            if let Some(pod) = self.replicas.name(replica)
-                && let Ok(session) = self.open(&pod, copy).await
-            {
-                self.drive(session, replica, &mut rng).await;
+            if let Some(pod) = self.replicas.name(replica) {
+                let started =
+                    self.readers.borrow_mut().as_mut().ok().filter(|_| task == Task::Reader).and_then(|all| all.remove(&pod));
+                let session = if started.is_some() { started } else { self.open(&pod, task).await.ok() };
+                match (session, task) {
+                    (Some(session), Task::Reader) => self.drive_reader(session, replica, &mut rng).await,
+                    (Some(session), Task::Client(_)) => self.drive(session, replica, &mut rng).await,
+                    (None, _) => {}
+                }
             }
             sleep(POLL).await;
             self.replicas.refresh().await;
@@ -295,8 +376,17 @@ impl Monitor for Clients<'_> {
         self.history.borrow_mut().origin = micros(clock.start - self.start);
         self.phase.set(Phase::Faults);
         let mut seeds = Xoshiro256PlusPlus::seed_from_u64(self.context.seed);
-        let slots = 0..self.replicas.count() * self.copies;
-        join_all(slots.map(|slot| self.work(slot / self.copies, slot % self.copies, seeds.random()))).await;
+        let replicas = 0..self.replicas.count();
+        let clients = replicas.clone().flat_map(|replica| (0..self.copies).map(move |copy| (replica, Task::Client(copy))));
+        let readers = replicas.filter(|_| self.readers.borrow().is_ok()).map(|replica| (replica, Task::Reader));
+        let work = join_all(clients.chain(readers).map(|(replica, task)| self.work(replica, task, seeds.random())));
+        let look = async {
+            loop {
+                self.demands.look(&self.history.borrow(), self.replicas.names());
+                sleep(2 * POLL).await;
+            }
+        };
+        tokio::join!(work, look);
     }
 
     async fn recover(&self, clock: Clock, healed: Micros) {
@@ -311,14 +401,29 @@ impl Monitor for Clients<'_> {
         self.phase.set(Phase::Faults);
     }
 
+    fn waits_between_faults(&self) -> bool {
+        true
+    }
+
+    fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Judgement {
+        let judgement = self.demands.recovery(clock, healed, is_between_faults, self.has_defect());
+        // Clients that are stuck are replaced until the verdict, or the next fault.
+        let since = self.history.borrow().ending.as_ref().map(|ending| ending.since);
+        self.phase.set(since.filter(|_| !(is_between_faults && judgement.is_final)).map_or(Phase::Faults, Phase::Recovery));
+        judgement
+    }
+
     fn has_failed(&self) -> bool {
         recovery::has_failed(&self.history.borrow(), self.demands.rules)
     }
 
-    async fn finish(&self, clock: Clock, healed: Micros, _: &[Injection]) -> (Observed, Checked) {
+    async fn finish(&self, clock: Clock, healed: Micros, injections: &[Injection]) -> (Observed, Checked) {
+        let recovered = self.demands.recovered(&self.history.borrow(), clock, healed, injections);
         self.phase.set(Phase::Quiet);
         let began = self.now();
-        let mut catch_up = self.demands.catch_up(&self.history.borrow(), ROUNDS, clock.now());
+        // Each register takes a read of its own, and one stale answer is a violation.
+        let rounds = if self.client.has_keys() { 1 } else { ROUNDS };
+        let mut catch_up = self.demands.catch_up(&self.history.borrow(), rounds, clock.now());
         let deadline = self.history.borrow().origin + catch_up.deadline;
         let mut sessions = BTreeMap::new();
         while !self.has_defect() {
@@ -335,6 +440,14 @@ impl Monitor for Clients<'_> {
                 Next::Wait => sleep(5 * POLL).await,
             }
         }
-        self.demands.judge(self.history.take(), self.defect.take(), clock, healed)
+        let mut caveats = Vec::new();
+        if let Err(cause) = &*self.readers.borrow() {
+            caveats.push(format!("reads while a write hangs ({cause})"));
+        }
+        if self.demands.rules.model() == Model::Register && !self.client.has_keys() {
+            caveats.push("a loss in the moment before a write, which hides it (one register; `keys: true` uses many)".to_owned());
+        }
+        let end = super::End { healed, injections, recovered, defect: self.defect.take(), caveats };
+        self.demands.judge(self.history.take(), end, clock)
     }
 }

@@ -16,9 +16,10 @@ use futures::stream::FuturesUnordered;
 use jiff::Timestamp;
 use tokio::time::sleep;
 
-use super::Demands;
 use super::catch_up::Next;
 use super::replicas::Replicas;
+use super::{Demands, End};
+use crate::application::recovery::Judgement;
 use crate::application::{Context, Monitor, Observed, POLL, STEADY};
 use crate::clock::Clock;
 use crate::cluster::{Process, retry};
@@ -244,7 +245,13 @@ impl Logged<'_> {
 impl Monitor for Logged<'_> {
     async fn observe(&self, clock: Clock) {
         self.log.borrow_mut().history.origin = (clock.wall.as_microsecond() + self.skew).unsigned_abs();
-        self.follow().await;
+        let look = async {
+            loop {
+                self.demands.look(&self.log.borrow().history, self.replicas.names());
+                sleep(2 * POLL).await;
+            }
+        };
+        tokio::join!(self.follow(), look);
     }
 
     async fn recover(&self, clock: Clock, healed: Micros) {
@@ -261,15 +268,25 @@ impl Monitor for Logged<'_> {
         self.demands.wait(clock, healed, has_recovered).await;
     }
 
+    fn waits_between_faults(&self) -> bool {
+        true
+    }
+
+    fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Judgement {
+        self.demands.recovery(clock, healed, is_between_faults, self.defect.borrow().is_some())
+    }
+
     fn has_failed(&self) -> bool {
         recovery::has_failed(&self.log.borrow().history, self.demands.rules)
     }
 
-    async fn finish(&self, clock: Clock, healed: Micros, _: &[Injection]) -> (Observed, Checked) {
+    async fn finish(&self, clock: Clock, healed: Micros, injections: &[Injection]) -> (Observed, Checked) {
+        let recovered = self.demands.recovered(&self.log.borrow().history, clock, healed, injections);
         tokio::select! {
             () = self.follow() => {}
             () = self.await_last_reads(clock) => {}
         }
-        self.demands.judge(std::mem::take(&mut self.log.borrow_mut().history), self.defect.take(), clock, healed)
+        let end = End { healed, injections, recovered, defect: self.defect.take(), caveats: Vec::new() };
+        self.demands.judge(std::mem::take(&mut self.log.borrow_mut().history), end, clock)
     }
 }

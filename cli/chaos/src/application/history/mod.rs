@@ -4,27 +4,33 @@
 mod catch_up;
 mod client;
 mod generator;
+mod lasting;
 mod log;
 mod replicas;
 mod session;
 
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use anyhow::{Result, anyhow};
 use balsa_checks::application::availability::Limits;
-use balsa_checks::application::{Ending, History, Rules, figures, recovery, worst};
+use balsa_checks::application::{Ending, History, Rules, figures, rate, recovery, worst};
 use balsa_checks::record::{Micros, SECOND};
-use balsa_checks::{Checked, Problem};
+use balsa_checks::{Checked, Problem, counted, seconds};
 
 use super::load::too_busy;
-use super::recovery::{MAX_STRETCH, WITHIN};
+use super::recovery::{Judgement, MAX_STRETCH, Recovered, Recovery, WITHIN};
+use super::replicas::full_name;
 use super::tracker::Tracker;
-use super::{AFTERMATH, Context, Monitor, Observed, POLL, Trace};
+use super::{AFTERMATH, Context, Monitor, Observed, POLL, Trace, exposure};
 use crate::clock::Clock;
 use crate::experiment::check::Check;
 use crate::experiment::history::Client;
+use crate::nemesis::Injection;
 use crate::values::micros;
 use catch_up::CatchUp;
+use lasting::{Lasting, Look};
 
 /// The shortest wait for a recovery or for replicas to catch up, and the wait for a system that has had its time.
 const SHORT_WAIT: Micros = 10 * SECOND;
@@ -35,6 +41,12 @@ struct Demands<'a> {
     limits: Limits,
     within: Option<Micros>,
     tracker: Rc<Tracker<'a>>,
+    context: Context<'a>,
+    /// Whether operations fail by design, as transactions that conflict do.
+    has_conflicts: bool,
+    lasting: RefCell<Lasting>,
+    /// Reads or writes have not come back in their time, so there is no recovery that could last.
+    has_given_up: Cell<bool>,
 }
 
 pub(super) async fn start<'a>(
@@ -47,8 +59,15 @@ pub(super) async fn start<'a>(
     let pods = client.pods().map_err(|invalid| anyhow!(invalid.message))?;
     let pods = pods.with_one_container(context.cluster, context.namespace).await?;
     let within = check.expect.within.map(|span| micros(span.0));
-    let demands = Demands { rules, limits: check.expect.given_limits(), within, tracker };
-    if client.command.is_empty() {
+    let limits = check.expect.given_limits();
+    // `within` is about the first successes. Pods and rates need longer to tell, so for them it is only the least time.
+    let mut expect = check.expect.clone();
+    expect.within = None;
+    let needed = tracker.longest_recovery().max(within.unwrap_or(0)).max(limits.outage.unwrap_or(0));
+    let lasting = Lasting::new(Recovery::new(&expect, needed).allowing_relapses(), context.first_fault).into();
+    let has_conflicts = client.needs_conflicts();
+    let demands = Demands { rules, limits, within, tracker, context, has_conflicts, lasting, has_given_up: Cell::new(false) };
+    if client.is_logged() {
         return Ok(Box::new(log::start(context, pods, demands).await?));
     }
     Ok(Box::new(client::start(context, client, pods, demands).await?))
@@ -88,11 +107,44 @@ impl Demands<'_> {
             // A system that recovers just in time still has to show that it keeps working.
             let deadline = began.max(self.tracker.back_off(healed)) + self.patience(began, now) + 2 * AFTERMATH;
             let is_over = now >= deadline.max(pods_back.map_or(0, |back| back + 2 * SHORT_WAIT));
-            if is_done(pods_back.unwrap_or(0).max(began)).await && pods_back.is_some() || is_over {
+            let is_hopeless = is_about_pods(&self.judge_lasting(clock, healed, false).result);
+            let is_done = is_done(pods_back.unwrap_or(0).max(began)).await;
+            if is_done && pods_back.is_some() || is_over || is_hopeless {
+                self.has_given_up.set(!is_done);
                 return;
             }
             tokio::time::sleep(2 * POLL).await;
         }
+    }
+
+    /// Notes whether the application works. Clients run in the pods with these names.
+    fn look(&self, history: &History, names: BTreeSet<String>) {
+        let Some((at, pods)) = self.tracker.pods() else { return };
+        let own = BTreeSet::from_iter(names.into_iter().map(|name| format!("{}/{name}", self.context.namespace)));
+        let own_pods = Vec::from_iter(pods.iter().filter(|pod| own.contains(&full_name(pod))).cloned());
+        let others_are_ready = self.tracker.is_ready_except(&own_pods);
+        let look = Look { at, pods: &pods, own, others_are_ready, is_stale: self.tracker.is_stale(&own_pods) };
+        self.lasting.borrow_mut().note(history, &look);
+    }
+
+    fn judge_lasting(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Judgement {
+        self.tracker.judge(&self.lasting.borrow().recovery, clock, healed, is_between_faults, "clients")
+    }
+
+    fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool, has_defect: bool) -> Judgement {
+        let judgement = self.judge_lasting(clock, healed, is_between_faults);
+        Judgement { is_final: judgement.is_final || has_defect || self.has_given_up.get(), ..judgement }
+    }
+
+    /// The last word on the recovery. It is due before the last reads, during which nothing is written.
+    fn recovered(&self, history: &History, clock: Clock, healed: Micros, injections: &[Injection]) -> Result<Recovered, Problem> {
+        let recovered = self.judge_lasting(clock, healed, false).result?;
+        if !self.has_conflicts && rate::was_flawless(history, self.context.first_fault) {
+            // Until then, a client may have kept a broken connection.
+            let latest = Recovered { after: recovered.after + recovered.lasted.saturating_sub(rate::WINDOW), ..recovered };
+            self.tracker.confirm(latest, &figures::samples(history), injections, healed)?;
+        }
+        Ok(recovered)
     }
 
     /// `rounds` good rounds of last reads are needed at least. `now` is a time of the run.
@@ -122,21 +174,70 @@ impl Demands<'_> {
         worst([times, load.check(&figures::samples(history), Limits { outage: None, ..self.limits }, "clients", |_| false)])
     }
 
-    /// `defect` says why the history cannot be trusted.
-    fn judge(&self, history: History, defect: Option<String>, clock: Clock, healed: Micros) -> (Observed, Checked) {
+    /// What a PASS does not cover.
+    fn caveats(&self, history: &History, met: &[exposure::Met]) -> Vec<String> {
+        let mut caveats = Vec::from_iter(history.caveat(self.rules));
+        caveats.extend(exposure::gaps(met, self.rules != Rules::Set));
+        if !met.is_empty() && !rate::has_baseline(history, self.context.first_fault) {
+            caveats.push("whether writes succeed as often as before the faults (too few came before the first)".to_owned());
+        }
+        caveats
+    }
+
+    fn judge(&self, history: History, end: End<'_>, clock: Clock) -> (Observed, Checked) {
+        let End { healed, injections, recovered, defect, mut caveats } = end;
         let mut cases = 0;
-        let correct = history.check(self.rules, &mut cases);
+        let mut correct = history.check(self.rules, &mut cases);
+        // Pods that keep failing say more than the operations that fail with them.
+        if is_about_pods(&recovered) && correct == recovery::check(&history, self.rules) {
+            correct = recovered.clone().map(drop);
+        }
         let timely = self.check_limits(&history, healed, clock.now());
+        let pods = self.tracker.pods().map(|(_, pods)| pods).unwrap_or_default();
+        let met = exposure::of_history(&history, injections, &pods);
+        caveats.extend(self.caveats(&history, &met));
+        let mut measured = figures::sentence(&history);
+        measured.extend(recovered.iter().map(|recovered| format!("; it kept working for {}", seconds(recovered.lasted))));
+        if self.rules == Rules::Set && correct.is_ok() {
+            measured.extend(stale_reads(&history));
+        }
+        let is_late = timely.is_err() || !recovery::works(&history, self.rules) || correct.is_ok() && recovered.is_err();
+        let checked = worst([correct, timely, recovered.clone().map(drop), exposure::check(&met)]);
         let observed = Observed {
-            measured: figures::sentence(&history),
+            measured,
             requests: Some(figures::summary(&history)),
+            recovered: recovered.ok(),
             errors: figures::errors(&history),
-            caveat: history.caveat(self.rules),
-            is_late: timely.is_err() || !recovery::works(&history, self.rules),
+            exposure: met,
+            caveats,
+            is_late,
             cases,
             trace: Trace::History(history),
             ..Observed::default()
         };
-        (observed, defect.map_or_else(|| worst([correct, timely]), |defect| Err(Problem::Undecided(defect))))
+        (observed, defect.map_or(checked, |defect| Err(Problem::Undecided(defect))))
     }
+}
+
+/// What is known at the end of a run besides its history.
+struct End<'a> {
+    healed: Micros,
+    injections: &'a [Injection],
+    recovered: Result<Recovered, Problem>,
+    /// Why the history cannot be trusted.
+    defect: Option<String>,
+    caveats: Vec<String>,
+}
+
+/// Whether pods were not ready, or kept restarting, beyond their time.
+fn is_about_pods(recovered: &Result<Recovered, Problem>) -> bool {
+    matches!(recovered, Err(Problem::Violated(example)) if !example.pods.is_empty())
+}
+
+/// A set allows them, since an asynchronous replica promises no more.
+fn stale_reads(history: &History) -> Option<String> {
+    let counts = history.stale_reads();
+    let total: usize = counts.values().sum();
+    let replicas = Vec::from_iter(counts.into_keys()).join(", ");
+    (total > 0).then(|| format!("; {} on {replicas:.100}, which only the model register forbids", counted(total, "stale read")))
 }

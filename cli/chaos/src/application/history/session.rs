@@ -67,6 +67,10 @@ impl Session<'_> {
 
     /// Waits between two requests, during which the client must be silent.
     pub async fn pause(&mut self, pause: Duration) -> Result<(), End> {
+        // A timer takes a millisecond at least.
+        if pause.is_zero() {
+            return Ok(());
+        }
         let Ok(Some(line)) = timeout(pause, self.exec.line()).await else { return Ok(()) };
         self.lines += 1;
         Err(self.explain("it answers no request", &line.unwrap_or_default()).await)
