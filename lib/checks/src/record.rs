@@ -323,6 +323,8 @@ pub struct Disturbance {
     pub is_total: bool,
     /// It cannot reach some or all of its peers. Other faults of the network only slow it down.
     pub is_cut: bool,
+    /// It had no effect, or it slows the process down by far less than any timeout.
+    pub is_mild: bool,
     /// It is an API server, and its caches cannot fall behind: it is dead and lists anew, or is cut off from clients alone.
     pub spares_caches: bool,
     /// Only its wall clock is wrong.

@@ -17,6 +17,9 @@ use crate::logs;
 
 /// From a failed write. A store first waits for its connections to close.
 const EXIT_TAKES: Micros = 10 * SECOND;
+/// With these, the cluster has to go on working.
+const MILD_DELAY_MILLIS: i64 = 200;
+const MILD_LOSS_PERCENT: i64 = 20;
 
 pub fn complete(cluster: &Cluster, clock: Clock, mut record: Record, injections: Vec<Injection>) -> Evidence {
     let simulated = record.simulated.get_or_insert_default();
@@ -85,8 +88,14 @@ fn disturbance(injection: &Injection, process: &str, role: Role) -> Option<Distu
     let is_cut = kind.cuts();
     let is_cut_from_clients = is_cut && injection.cut_from.iter().all(|peer| Role::of(peer) != Some(Role::Store));
     let spares_caches = role == Role::Apiserver && (kind.can_hold_down() || is_cut_from_clients);
+    let is_mild = match kind {
+        _ if kind.is_network() && !injection.is_measured() => true,
+        Kind::Delay | Kind::SlowDisk => injection.amount <= MILD_DELAY_MILLIS,
+        Kind::Loss => injection.amount <= MILD_LOSS_PERCENT,
+        _ => false,
+    };
     let process = process.to_owned();
-    (kind != Kind::Drain).then_some(Disturbance { process, part, from, to, is_total, is_cut, spares_caches, is_skew })
+    (kind != Kind::Drain).then_some(Disturbance { process, part, from, to, is_total, is_cut, is_mild, spares_caches, is_skew })
 }
 
 /// Notes the pods that a fault has deleted or stopped. The victim is a pod or a process.

@@ -36,7 +36,7 @@ pub fn stays(record: &Record, cases: &mut usize) -> Checked {
 
 fn holds_up(record: &Record, fault: &Disturbance, difference: &Difference) -> bool {
     let run = run_of(record);
-    let overlaps = |other: &&Disturbance| other.from <= fault.to && fault.from <= other.to && !other.is_skew;
+    let overlaps = |other: &&Disturbance| other.from <= fault.to && fault.from <= other.to && !other.is_skew && !other.is_mild;
     let is_alone =
         run.disturbances.iter().filter(overlaps).all(|other| other.part != fault.part || other.process == fault.process);
     // The other replicas take over from one that is down or cut off.
@@ -45,6 +45,7 @@ fn holds_up(record: &Record, fault: &Disturbance, difference: &Difference) -> bo
         // `Difference::longest_wait` allows for it.
         _ if fault.is_skew || hits_standby(record, fault) => false,
         Part::Node => difference.node.as_ref() == Some(&fault.process),
+        _ if fault.is_mild => false,
         Part::Store => !is_replaced(run.stores, 3),
         Part::Apiserver => !is_replaced(run.apiservers.len(), 2),
         Part::Scheduler => difference.needs_scheduler && !is_replaced(run.schedulers, 2),

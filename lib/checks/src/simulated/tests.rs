@@ -87,6 +87,7 @@ fn disturb(record: &mut Record, process: &str, part: Part, from: u64, to: u64) {
         to: to * SECOND,
         is_total: true,
         is_cut: false,
+        is_mild: false,
         spares_caches: false,
         is_skew: false,
     };
