@@ -181,7 +181,8 @@ async fn asked(api: &FakeApi) -> VolumeAttachment {
     api.put(&claim("data", ""));
     api.until("it is bound", |api| bound(api, "data")).await;
     api.put(&pod("one", "n1", mounts("data")));
-    api.put(&node("n1"));
+    // With its range, no other controller changes it. A write that names its version would fail while the nodes are held.
+    api.put(&Node { spec: typed(json!({"podCIDR": "10.244.0.0/24", "podCIDRs": ["10.244.0.0/24"]})), ..node("n1") });
     let mut attachment = api.until("a node that comes late gets it too", |api| api.list::<VolumeAttachment>().pop()).await;
     attachment.status = typed(json!({"attached": true}));
     attachment

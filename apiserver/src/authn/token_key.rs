@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn the_id_of_a_p256_key_is_that_of_earlier_releases() {
-        let pair = rcgen::KeyPair::generate().unwrap();
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let key = TokenKey::from_pem(pair.serialize_pem().as_bytes()).unwrap();
         assert_eq!(key.id(), URL_SAFE_NO_PAD.encode(Sha256::digest(pair.public_key_raw())));
     }

@@ -15,6 +15,7 @@ use serde_json::json;
 use tokio::runtime::Runtime;
 
 use crate::application::builtin::Databases;
+use crate::application::claims;
 use crate::application::discover::{self, Subject};
 use crate::application::harm::CONSENT;
 use crate::clones::{self, Clones};
@@ -31,7 +32,7 @@ use crate::session::{self, Done, Session};
 use crate::target::Target;
 use crate::terminal::{print, print_part, progress, verbatim, warn_of_no_effect};
 use crate::values::Span;
-use crate::{claims, no_effect, report, schedule, workload};
+use crate::{no_effect, report, schedule, workload};
 
 /// The exit code of UNKNOWN, and of a run that could not take place.
 pub const UNKNOWN: u8 = 2;

@@ -11,7 +11,6 @@
 mod application;
 pub mod archive;
 mod as_written;
-mod claims;
 pub mod clock;
 mod clones;
 pub mod cluster;

@@ -19,6 +19,7 @@ use tonic::transport::Channel;
 
 use crate::application::Application;
 use crate::application::builtin::Databases;
+use crate::application::claims;
 use crate::clock::Clock;
 use crate::cluster::{Cluster, Role, retry, transfer_leadership};
 use crate::experiment::{self, Experiment};
@@ -33,7 +34,7 @@ use crate::values::{MAX_DURATION, micros, word};
 use crate::victims::Victims;
 use crate::workload::proxy::{Lie, Proxy};
 use crate::workload::{self, Workload, audit, pods};
-use crate::{archive, claims, settle};
+use crate::{archive, settle};
 
 #[derive(Args, Debug, Clone)]
 pub struct RunOptions {

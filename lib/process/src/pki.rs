@@ -71,11 +71,16 @@ pub enum KeyKind {
     Rsa,
 }
 
+/// rcgen's default is P-384, which signs far more slowly, and cannot sign ES256 tokens.
+fn p256_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 impl KeyKind {
     /// A new key, PEM.
     pub fn generate(self) -> Result<String, rcgen::Error> {
         match self {
-            Self::Ecdsa => Ok(KeyPair::generate()?.serialize_pem()),
+            Self::Ecdsa => Ok(p256_key()?.serialize_pem()),
             Self::Rsa => {
                 let key = PrivateKey::new(&mut rand::rngs::SysRng, 2048).ok();
                 let pem = key.and_then(|key| key.to_pkcs1_pem(LineEnding::LF).ok());
@@ -203,7 +208,7 @@ impl Authority {
         };
         if !key_path.exists() {
             fs::create_dir_all(dir).map_err(file_error(dir))?;
-            let key = KeyPair::generate().map_err(certificate_error("the CA"))?;
+            let key = p256_key().map_err(certificate_error("the CA"))?;
             sign(&key)?;
             write_private(&key_path, &key.serialize_pem())?;
         }

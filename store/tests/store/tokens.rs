@@ -23,7 +23,7 @@ fn put() -> PutRequest {
 
 /// Writes a pair of keys; the flag that names them.
 fn flag(dir: &Path, name: &str, more: &str) -> String {
-    let pair = rcgen::KeyPair::generate().unwrap();
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let (private, public) = (dir.join(format!("{name}.key")), dir.join(format!("{name}.pub")));
     std::fs::write(&private, pair.serialize_pem()).unwrap();
     std::fs::write(&public, pair.public_key_pem()).unwrap();

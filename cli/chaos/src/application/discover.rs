@@ -7,10 +7,10 @@ use anyhow::{Result, bail, ensure};
 use balsa_checks::record::SECOND;
 use k8s_openapi::api::core::v1::{Pod, Service};
 
+use super::claims::Claims;
 use super::data;
 use super::ports::{self, Planned, Rank};
 use super::workloads::{self, Workload};
-use crate::claims::Claims;
 use crate::cluster::{Cluster, Role};
 use crate::experiment::check::{Check, Expect};
 use crate::experiment::{Experiment, MAX_CHECKS};

@@ -2,6 +2,7 @@
 
 pub mod advice;
 pub mod builtin;
+pub mod claims;
 mod command;
 mod data;
 mod deletions;

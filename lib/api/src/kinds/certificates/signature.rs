@@ -146,13 +146,9 @@ impl Signed<'_> {
             ($curve:ident) => {{
                 use $curve::ecdsa::signature::hazmat::PrehashVerifier as _;
 
-                // These crates refuse a digest of less than half the curve's size, such as OpenSSL's default for P-521.
-                // Leading zeros do not change its value.
                 let digest = hash.of(self.message);
-                let mut padded = vec![0; $curve::FieldBytes::default().len().saturating_sub(digest.as_ref().len())];
-                padded.extend(digest.as_ref());
                 $curve::ecdsa::VerifyingKey::from_sec1_bytes(self.key)
-                    .and_then(|key| key.verify_prehash(&padded, &$curve::ecdsa::Signature::from_der(self.signature)?))
+                    .and_then(|key| key.verify_prehash(digest.as_ref(), &$curve::ecdsa::Signature::from_der(self.signature)?))
                     .is_ok()
             }};
         }

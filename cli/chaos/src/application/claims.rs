@@ -6,8 +6,8 @@ use anyhow::Result;
 use balsa_api::builtin_storage::{CHAOS_DISK, NODE_LOCAL};
 use k8s_openapi::api::core::v1::{PersistentVolume, Pod, Volume};
 
-use crate::application::replicas::full_name;
-use crate::application::storage::Storage;
+use super::replicas::full_name;
+use super::storage::Storage;
 use crate::cluster::{Cluster, short_name};
 use crate::experiment::Experiment;
 use crate::fault::Kind;
