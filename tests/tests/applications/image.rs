@@ -19,6 +19,8 @@ for name; do
   ln -s "$program" "$root/usr/local/bin/$(basename "$name")"
 done
 cp -r --parents "$library" "$root"
+# Some libraries are outside the folders that the loader searches by itself.
+cp --parents /etc/ld.so.cache "$root"
 cp -r docs/chaos "$root/examples"
 printf 'FROM balsa/busybox:1\nCOPY . /\n' >"$root/Dockerfile"
 docker build --quiet --tag chaos-examples:1 "$root"

@@ -48,7 +48,7 @@ root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 mkdir -p "$root/usr/local/bin"
 cp "$(command -v curl)" "$root/usr/local/bin"
-cp --parents $(ldd "$(command -v curl)" | grep -o '/[^ ]* (' | tr -d '(') "$root"
+cp --parents $(ldd "$(command -v curl)" | grep -o '/[^ ]* (' | tr -d '(') /etc/ld.so.cache "$root"
 printf 'FROM balsa/busybox:1\nCOPY . /\n' >"$root/Dockerfile"
 docker build --quiet --tag test-curl:1 "$root"
 "#;

@@ -28,6 +28,8 @@ for name; do
   find -L "$path" -name '*.so' -print0 | xargs -0 ldd "$name" "$path" 2>/dev/null |
     grep -o '/[^ ]* (' | tr -d '(' | sort -u | xargs -r cp --parents -t "$root"
 done
+# Some libraries are outside the folders that the loader searches by itself.
+cp --parents /etc/ld.so.cache "$root"
 # Most pods do not run as root, and a home folder is often closed to others.
 chmod -R a+rX "$root"/*
 printf 'FROM balsa/busybox:1\nCOPY . /\n%s\n' "$INSTRUCTIONS" >"$root/Dockerfile"

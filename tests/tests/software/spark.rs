@@ -28,6 +28,8 @@ ln -s /bin/env "$root/usr/bin/env"
 cp -r --parents "$library" "$root"
 needed=$(ldd "$root"/usr/bin/bash /usr/bin/python3 "$library"/lib-dynload/*.so "$java"/bin/java "$java"/lib/server/libjvm.so)
 cp --parents $(echo "$needed" | grep -o '/[^ ]* (' | tr -d '(' | sort -u) "$root"
+# Some libraries are outside the folders that the loader searches by itself.
+cp --parents /etc/ld.so.cache "$root"
 # Native code inside Spark's jars needs these.
 libc=$(dirname "$(echo "$needed" | grep -m 1 -o '/[^ ]*/libc\.so\.6')")
 cp --parents "$libc/libpthread.so.0" "$libc/libdl.so.2" "$libc/librt.so.1" "$root"
