@@ -129,14 +129,16 @@ fn three_members_of_etcd_pass() {
 #[balsa_tests::mark(repeats)]
 #[test]
 fn galera_passes_only_with_its_flush() {
-    // The server, and what its scripts for the first start and the transfer of state call.
-    let programs = "mariadbd mariadb-install-db my_print_defaults resolveip wsrep_sst_rsync rsync bash ss ps grep sed find xargs";
-    let mut content = Vec::from_iter(programs.split(' '));
-    if !crate::has_programs(&content) {
+    if !crate::has_programs(&["wsrep_sst_rsync"]) {
         return;
     }
-    content.extend(["/usr/bin/wsrep_sst_common:/usr/local/bin/wsrep_sst_common", "/usr/lib/galera", "/usr/share/mysql"]);
-    let (tag, _image) = image("galera", &content, "RUN ln -s /usr/local/bin/* /bin/env /usr/bin/ || true");
+    // What the server's scripts for the first start and for the transfer of state call.
+    let programs = "mariadb-install-db my_print_defaults resolveip wsrep_sst_rsync wsrep_sst_common rsync env bash ss ps grep sed \
+        find xargs";
+    let programs = Vec::from_iter(programs.split(' ').map(|name| format!("/usr/bin/{name}")));
+    let mut content = vec!["/usr/sbin/mariadbd", "/usr/lib/galera", "/usr/share/mysql"];
+    content.extend(programs.iter().map(String::as_str));
+    let (tag, _image) = image("galera", &content, "");
     for (flush, code, text) in [("0", 1, LOST), ("1", 0, "power-loss statefulset/db")] {
         let bench = Bench::new(&format!("galera-flush-{flush}"));
         bench.kubectl(&format!("create secret generic db --from-literal=password={PASSWORD}"));

@@ -89,6 +89,8 @@ class Store:
             self.log.flush()
         if self.defect not in ("buffers", "no-sync"):
             os.fsync(self.log.fileno())
+        if not self.has_restarted and self.defect == "logs-refused-writes" and random.random() < 0.3:
+            raise Refused("OOM there is no room")
         return self.apply(words)
 
     async def forward(self, words: list[str]) -> Reply:

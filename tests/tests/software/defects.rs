@@ -11,7 +11,7 @@ const PAUSE: &str = "fault: pause, target: 'pod:store-0', for: 6s";
 const PARTITION: &str = "fault: partition, target: 'pod:store-1', from: statefulset/store, for: 6s";
 
 /// A defect, the model that checks it, and the faults under which it has to fail.
-const DEFECTS: [(&str, &str, &[&str]); 12] = [
+const DEFECTS: [(&str, &str, &[&str]); 13] = [
     ("no-sync", "set", &[POWER_LOSS]),
     ("no-sync", "register", &[POWER_LOSS]),
     ("buffers", "set", &[KILL, POWER_LOSS]),
@@ -21,7 +21,9 @@ const DEFECTS: [(&str, &str, &[&str]); 12] = [
     ("read-only-later", "set", &[KILL]),
     ("refuses-most", "set", &[KILL]),
     ("reads-alone", "register", &[PARTITION]),
-    ("writes-alone", "set", &[PARTITION, PAUSE]),
+    // A paused primary gets these writes later.
+    ("writes-alone", "set", &[PARTITION]),
+    ("logs-refused-writes", "set", &[KILL, POWER_LOSS]),
     ("never-reconnects", "set", &[PARTITION, PAUSE]),
     ("denies-unknown-writes", "set", &[PAUSE]),
 ];
