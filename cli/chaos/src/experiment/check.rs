@@ -59,6 +59,8 @@ pub struct Requests {
     pub service: Name,
     /// Default: the Service's first.
     pub port: Option<u16>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tls: bool,
     pub path: Option<String>,
     pub host: Option<Name>,
     pub status: Option<Statuses>,
@@ -69,8 +71,6 @@ pub struct Requests {
     pub body_matches: Option<String>,
     /// The service that a gRPC health check asks about.
     pub health: Option<String>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub tls: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     pub keep_alive: bool,
     /// The pod that sends them. Default: a node that no fault is about.
