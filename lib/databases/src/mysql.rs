@@ -55,7 +55,11 @@ fn error(mut fields: Fields<'_>) -> Result<Error> {
         fields.bytes(6)?;
     }
     // MariaDB tells an account that needs TLS only that access is denied.
-    let hint = if [1045, 3159].contains(&code) { "; note that the built-in clients have no TLS" } else { "" };
+    let hint = match code {
+        1045 => "; the password is wrong, or the account requires TLS, which the built-in clients do not have",
+        3159 => "; the built-in clients have no TLS",
+        _ => "",
+    };
     Ok(Error::new(kind_of(code), format!("{} ({code}){hint}", text(fields.0))))
 }
 

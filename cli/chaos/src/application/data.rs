@@ -84,7 +84,8 @@ pub fn experiment(workload: &Workload, namespace: &str, no_power_loss: Option<&s
     let is_single = workload.replicas == Some(1);
     let check = |name: &str, client: Client| Check { name: Some(name.to_owned()), history: Some(client), ..Check::default() };
     let mut checks = vec![check("no acknowledged write is lost", Client { model: Some(Model::Set), ..client.clone() })];
-    let mut unchecked = Vec::new();
+    let mut unchecked =
+        vec!["the replacement of a pod, which keeps only the data on claims (the fault delete checks it)".to_owned()];
     if is_single || client.protocol == Some(Protocol::Etcd) {
         checks.push(check("reads and writes are linearizable", Client { model: Some(Model::Register), ..client.clone() }));
     } else {
@@ -170,6 +171,7 @@ mod tests {
         let replicated = experiment(&workload(3, json!([{"name": "db", "image": "postgres"}])), "shop", Some("why")).unwrap();
         let expected = "\
 # Not checked: durability, since why.
+# Not checked: the replacement of a pod, which keeps only the data on claims (the fault delete checks it).
 # Not checked: that reads are up to date, which replicas need not promise (the model register checks it).
 # Not checked: isolation across replicas (the model list-append checks it).
 description: Built-in clients write to statefulset/db during faults.

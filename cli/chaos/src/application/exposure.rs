@@ -77,9 +77,11 @@ fn during<'a>(mut faults: impl Iterator<Item = &'a String>) -> Option<String> {
 pub fn gaps(all: &[Met], needs_reads: bool) -> Vec<String> {
     let lacks_writes = |met: &&Met| met.exposure.on_victims.writes + met.exposure.on_others.writes == 0;
     let lacks_reads = |met: &&Met| needs_reads && met.hits_client && met.exposure.on_victims.reads == 0;
+    let spares_victims = |met: &&Met| met.hits_client && met.exposure.on_victims.writes == 0 && !lacks_writes(met);
     let writes = during(all.iter().filter(lacks_writes).map(|met| &met.fault));
     let reads = during(all.iter().filter(lacks_reads).map(|met| &met.fault));
-    let gaps = [("writes", writes), ("reads on the victims", reads)];
+    let writes_on_victims = during(all.iter().filter(spares_victims).map(|met| &met.fault));
+    let gaps = [("writes", writes), ("writes on the victims", writes_on_victims), ("reads on the victims", reads)];
     gaps.into_iter().filter_map(|(what, when)| Some(format!("{what} {}, where none was tried", when?))).collect()
 }
 
@@ -122,6 +124,9 @@ mod tests {
             assert_eq!(gaps(&met(victim, 10, 20), true), ["reads on the victims during it, where none was tried"]);
         }
         assert!(gaps(&met("a/web", 7, 7), true).is_empty());
+        let mut elsewhere = met("a/db-0", 10, 20);
+        elsewhere[0].exposure.on_others = std::mem::take(&mut elsewhere[0].exposure.on_victims);
+        assert_eq!(gaps(&elsewhere, false), ["writes on the victims during it, where none was tried"]);
         assert_eq!(check(&met("a/db-0", 17, 30)), Err(Problem::Undecided("no operation was tried during it".to_owned())));
     }
 }

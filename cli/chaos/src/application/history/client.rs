@@ -282,8 +282,8 @@ impl<'a> Clients<'a> {
         let mut no_write_since = None;
         let mut has_failed = true;
         while !self.has_defect() && self.replicas.name(replica) == pod {
-            // A write right after a crash would hide that the register has lost its value.
-            let mut must_read = has_failed && self.demands.rules.model() == Model::Register;
+            // A write right after a crash would hide that the only register has lost its value.
+            let mut must_read = has_failed && self.demands.rules.model() == Model::Register && !self.client.has_keys();
             if let Phase::Recovery(since) = self.phase.get() {
                 must_read |= last_read <= since && self.now() > since;
             }
@@ -446,6 +446,9 @@ impl Monitor for Clients<'_> {
         }
         if self.demands.rules.model() == Model::Register && !self.client.has_keys() {
             caveats.push("a loss in the moment before a write, which hides it (one register; `keys: true` uses many)".to_owned());
+        }
+        if self.database.is_some() {
+            caveats.push("deletions (the built-in clients make none)".to_owned());
         }
         let end = super::End { healed, injections, recovered, defect: self.defect.take(), caveats };
         self.demands.judge(self.history.take(), end, clock)
