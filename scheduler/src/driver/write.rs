@@ -43,6 +43,8 @@ pub(super) async fn before_binding(client: Client, pod: Arc<PodInfo>, node: Arc<
 /// Binds; returns only when the outcome is known.
 pub(super) async fn bind(client: Client, pod: Arc<PodInfo>, node: Arc<str>, claims: Vec<Claim>, attempt: Attempt) -> Done {
     planted!(BindingWithoutClaims, let claims = Vec::new());
+    // The client's own retries last as long as the Lease, and would hide this bug.
+    planted!(LostBindingStaysAssumed, let client = client.with_deadline(std::time::Duration::from_secs(1)));
     let cause = Cause::new(format!("scheduler: chose {node}")).seen(&*pod);
     let mut backoff = Backoff::connection();
     let done = |result| Done::Bound { pod: pod.clone(), node: node.clone(), attempt, result };
