@@ -229,8 +229,8 @@ mod tests {
             "tcp: {service: s, port: 5432}",
             "grpc: {service: s, port: 8080}",
             "http: {service: s, port: 80, path: /, status: 200}",
-            r#"http: {service: s, port: 1, path: "/ok?a={b}", status: 200, tls: true}"#,
-            "http: {service: s, port: 1, path: /, status: 200, tls: true}",
+            r#"http: {service: s, port: 1, tls: true, path: "/ok?a={b}", status: 200}"#,
+            "http: {service: s, port: 1, tls: true, path: /, status: 200}",
         ];
         assert_eq!(lines(json!({"httpGet": {"path": "/ok?a={b}", "port": 9000, "scheme": "HTTPS"}}), ports), expected);
         assert_eq!(lines(json!({"grpc": {"port": 80}}), json!([{"port": 80}])), [r#"grpc: {service: s, port: 80, health: ""}"#]);
