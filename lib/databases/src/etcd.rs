@@ -127,6 +127,11 @@ impl Database for Etcd {
         self.wait(self.kv().put(self.request(self.put_request(key, value)))).map(drop)
     }
 
+    fn delete(&mut self, key: i64) -> Result<()> {
+        let request = self.request(DeleteRangeRequest { key: self.key(key), ..DeleteRangeRequest::default() });
+        self.wait(self.kv().delete_range(request)).map(drop)
+    }
+
     fn swap(&mut self, key: i64, old: Option<i64>, new: i64) -> Result<bool> {
         let (target, expected) = match old {
             Some(old) => (CompareTarget::Value, TargetUnion::Value(old.to_string().into())),

@@ -111,10 +111,11 @@ pub enum Request {
         #[serde(default)]
         key: i64,
     },
+    /// Without a value, it deletes the key.
     Write {
         #[serde(default)]
         key: i64,
-        value: i64,
+        value: Option<i64>,
     },
     Cas {
         #[serde(default)]
@@ -156,6 +157,7 @@ trait Database {
     fn keys(&mut self) -> Result<Vec<i64>>;
     fn get(&mut self, key: i64) -> Result<Option<i64>>;
     fn put(&mut self, key: i64, value: i64) -> Result<()>;
+    fn delete(&mut self, key: i64) -> Result<()>;
     /// Whether it found `old`.
     fn swap(&mut self, key: i64, old: Option<i64>, new: i64) -> Result<bool>;
 
@@ -212,7 +214,8 @@ impl Client {
                 Some(json!(keys))
             }),
             Request::Read { key } => database.get(*key).map(|value| Some(json!(value))),
-            Request::Write { key, value } => database.put(*key, *value).map(done),
+            Request::Write { key, value: Some(value) } => database.put(*key, *value).map(done),
+            Request::Write { key, value: None } => database.delete(*key).map(done),
             Request::Add { value } => database.put(*value, 0).map(done),
             Request::Cas { key, value: (old, new) } => database.swap(*key, *old, *new).map(|found| found.then_some(Value::Null)),
             Request::Txn { value } => database.transact(value).map(Some),

@@ -106,6 +106,10 @@ impl Database for Redis {
         self.on_hash("HSET", &[key, value]).map(drop)
     }
 
+    fn delete(&mut self, key: i64) -> Result<()> {
+        self.on_hash("HDEL", &[key]).map(drop)
+    }
+
     fn swap(&mut self, key: i64, old: Option<i64>, new: i64) -> Result<bool> {
         let hash = self.hash.clone();
         let old = old.map(|old| old.to_string()).unwrap_or_default();

@@ -113,6 +113,10 @@ impl<D: Dialect> Database for Table<D> {
         self.server.query(&format!("{} {} v = '{value}'", self.insert(key, value), self.server.on_conflict())).map(drop)
     }
 
+    fn delete(&mut self, key: i64) -> Result<()> {
+        self.server.query(&format!("DELETE FROM {} WHERE run = {} AND k = {key}", self.server.table(), self.run)).map(drop)
+    }
+
     fn swap(&mut self, key: i64, old: Option<i64>, new: i64) -> Result<bool> {
         let table = self.server.table();
         let statement = match old {

@@ -120,6 +120,9 @@ impl Server {
         let outdated = registers.answer(&Request::Cas { key: 1, value: (Some(2), 4) });
         assert_eq!((outdated.outcome, outdated.error), (Outcome::Fail, None));
         assert_eq!(must(&mut registers, json!({"f": "read", "key": 1})), 3);
+        must(&mut registers, json!({"f": "write", "key": 2, "value": 5}));
+        must(&mut registers, json!({"f": "write", "key": 1, "value": null}));
+        assert_eq!([1, 2].map(|key| must(&mut registers, json!({"f": "read", "key": key}))), [Value::Null, json!(5)]);
 
         if self.protocol.is_sql() {
             let append = |element| Request::Txn { value: vec![("append".to_owned(), 5, Some(element))] };
@@ -192,7 +195,7 @@ fn mariadb_is_served() {
     let server = Server::start(Protocol::Mysql, "/usr/sbin:/usr/bin:/bin", &script);
     server.serves_all_its_models();
     assert!(!server.folder.path().join("data/balsa_chaos").exists(), "its database is removed too");
-    server.refuses(None, "wrong", "Access denied");
+    server.refuses(None, "wrong", "the password is wrong");
     server.refuses(Some("reader"), "r", "Access denied");
 }
 

@@ -23,7 +23,7 @@ fn single(name: &str, image: &str, variable: &str, script: &str) -> Bench {
         "image": image,
         "command": ["sh", "-ec", script],
         "env": [{"name": variable, "valueFrom": {"secretKeyRef": {"name": "db", "key": "password"}}}],
-        "volumeMounts": [{"name": "data", "mountPath": "/data"}],
+        "volumeMounts": [{"name": "data", "mountPath": "/data"}, {"name": "scratch", "mountPath": "/scratch"}],
     });
     let manifest = format!(
         "apiVersion: apps/v1
@@ -33,7 +33,11 @@ spec:
   selector: {{matchLabels: {{app: db}}}}
   template:
     metadata: {{labels: {{app: db}}}}
-    spec: {{terminationGracePeriodSeconds: 1, securityContext: {{runAsUser: 65534, fsGroup: 65534}}, containers: [{container}]}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      securityContext: {{runAsUser: 65534, fsGroup: 65534}}
+      containers: [{container}]
+      volumes: [{{name: scratch, emptyDir: {{}}}}]
   volumeClaimTemplates: [{{metadata: {{name: data}}, spec: {{accessModes: [ReadWriteOnce], resources: {{requests: {{storage: 1Gi}}}}}}}}]"
     );
     bench.deploy(&manifest, "statefulset/db");
@@ -69,9 +73,10 @@ fn assert_has_no_password(run: &Run) {
 #[balsa_tests::mark(repeats)]
 #[test]
 fn postgres_passes_only_with_fsync() {
-    for (fsync, code, text) in [("off", 1, "FAIL"), ("on", 0, "power-loss statefulset/db")] {
+    for (fsync, code) in [("off", 1), ("on", 0)] {
         let Some((bench, _image)) = postgres(&format!("fsync-{fsync}"), fsync) else { return };
-        test_data(&bench, "statefulset/db", code, &[text]);
+        // A run gets to its power loss only if the database has recovered from the other faults.
+        test_data(&bench, "statefulset/db", code, &["power-loss statefulset/db (db-0): measured"]);
     }
 }
 
@@ -109,6 +114,16 @@ fn redis_passes_only_with_its_append_only_file() {
         let script = format!("exec redis-server --dir /data --requirepass $P --appendonly {is_on} --appendfsync always");
         test_data(&single(&format!("append-{is_on}"), &tag, "P", &script), "statefulset/db", code, &[text]);
     }
+}
+
+#[test]
+fn data_beside_the_claim_is_lost_with_its_pod() {
+    if !crate::has_programs(&["redis-server"]) {
+        return;
+    }
+    let (tag, _image) = image("beside", &["redis-server"], "");
+    let bench = single("beside", &tag, "P", "exec redis-server --dir /scratch --appendonly yes --appendfsync always");
+    bench.chaos(&["statefulset/db", "--data", "--no-clone"]).expect(1, &[LOST, "durability, since its claims are not"]);
 }
 
 #[balsa_tests::mark(repeats)]

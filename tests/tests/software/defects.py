@@ -15,7 +15,7 @@ IS_PRIMARY = socket.gethostname() == "store-0"
 PRIMARY = "store-0.store"
 TIMEOUT = 1.0
 STARTED = time.monotonic()
-WRITES = ("HSET", "DEL")
+WRITES = ("HSET", "HDEL", "DEL")
 
 Reply = str | int | list[str] | None
 
@@ -61,6 +61,8 @@ class Store:
             records = records[:-5]
         if defect == "replays-backwards":
             records.reverse()
+        if defect == "forgets-deletions":
+            records = [record for record in records if record[0] != "HDEL"]
         for record in records:
             self.apply(record)
 
@@ -73,6 +75,8 @@ class Store:
             return fields.get(arguments[0])
         if command == "HSET":
             fields[arguments[0]] = arguments[1]
+        elif command == "HDEL":
+            fields.pop(arguments[0], None)
         else:
             fields.clear()
         return 1

@@ -10,22 +10,29 @@ const POWER_LOSS: &str = "fault: power-loss, target: 'pod:store-0'";
 const PAUSE: &str = "fault: pause, target: 'pod:store-0', for: 6s";
 const PARTITION: &str = "fault: partition, target: 'pod:store-1', from: statefulset/store, for: 6s";
 
-/// A defect, the model that checks it, and the faults under which it has to fail.
-const DEFECTS: [(&str, &str, &[&str]); 13] = [
-    ("no-sync", "set", &[POWER_LOSS]),
-    ("no-sync", "register", &[POWER_LOSS]),
-    ("buffers", "set", &[KILL, POWER_LOSS]),
-    ("drops-oldest", "set", &[KILL, POWER_LOSS]),
-    ("drops-newest", "set", &[KILL, POWER_LOSS]),
-    ("replays-backwards", "register", &[KILL, POWER_LOSS]),
-    ("read-only-later", "set", &[KILL]),
-    ("refuses-most", "set", &[KILL]),
-    ("reads-alone", "register", &[PARTITION]),
+const LOST: &str = "acknowledged writes";
+const NOT_WRITTEN: &str = "from a failed write";
+/// The texts for a register vary, but only these name the replica.
+const WRONG_READ: &str = "(answered by store-";
+
+/// A defect, the model that checks it, the faults under which it has to fail, and a part of the reason.
+const DEFECTS: [(&str, &str, &[&str], &str); 15] = [
+    ("no-sync", "set", &[POWER_LOSS], LOST),
+    ("no-sync", "register", &[POWER_LOSS], WRONG_READ),
+    ("buffers", "set", &[KILL, POWER_LOSS], LOST),
+    ("drops-oldest", "set", &[KILL, POWER_LOSS], LOST),
+    ("drops-newest", "set", &[KILL, POWER_LOSS], LOST),
+    ("drops-newest", "register", &[KILL, POWER_LOSS], WRONG_READ),
+    ("replays-backwards", "register", &[KILL, POWER_LOSS], WRONG_READ),
+    ("forgets-deletions", "register", &[KILL, POWER_LOSS], WRONG_READ),
+    ("read-only-later", "set", &[KILL], "READONLY"),
+    ("refuses-most", "set", &[KILL], "BUSY"),
+    ("reads-alone", "register", &[PARTITION], WRONG_READ),
     // A paused primary gets these writes later.
-    ("writes-alone", "set", &[PARTITION]),
-    ("logs-refused-writes", "set", &[KILL, POWER_LOSS]),
-    ("never-reconnects", "set", &[PARTITION, PAUSE]),
-    ("denies-unknown-writes", "set", &[PAUSE]),
+    ("writes-alone", "set", &[PARTITION], LOST),
+    ("logs-refused-writes", "set", &[KILL, POWER_LOSS], NOT_WRITTEN),
+    ("never-reconnects", "set", &[PARTITION, PAUSE], "MASTERDOWN"),
+    ("denies-unknown-writes", "set", &[PAUSE], NOT_WRITTEN),
 ];
 
 /// All databases of one fault share a run, with two sound ones.
@@ -33,8 +40,9 @@ fn run_column(name: &str, fault: &str) {
     let tag = format!("{}-{name}:1", Cluster::under_test().name);
     let script = format!("{}/tests/software/defects.py:/defects.py", env!("CARGO_MANIFEST_DIR"));
     let _image = Image::build(&tag, &[PYTHON, &script], "");
-    let broken = DEFECTS.into_iter().filter(|(.., faults)| faults.contains(&fault)).map(|(defect, model, _)| (defect, model));
-    let cells = Vec::from_iter(broken.chain([("sound", "set"), ("sound", "register")]));
+    let broken = DEFECTS.into_iter().filter(|(_, _, faults, _)| faults.contains(&fault));
+    let mut cells = Vec::from_iter(broken.map(|(defect, model, _, reason)| (defect, model, Some(reason))));
+    cells.extend([("sound", "set", None), ("sound", "register", None)]);
     let manifest = format!(
         "apiVersion: v1
 kind: Service
@@ -56,24 +64,27 @@ spec:
   volumeClaimTemplates:
     - metadata: {{name: data}}
       spec: {{storageClassName: chaos, accessModes: [ReadWriteOnce], resources: {{requests: {{storage: 64Mi}}}}}}",
-        Vec::from_iter(cells.iter().map(|(defect, _)| *defect)).join(", ")
+        Vec::from_iter(cells.iter().map(|(defect, ..)| *defect)).join(", ")
     );
-    let check = |(port, (defect, model)): (u16, &(&str, &str))| {
+    let check = |(port, (defect, model, _)): (u16, &(&str, &str, _))| {
         let history = format!("{{owner: statefulset/store, protocol: redis, port: {port}, model: {model}, every: 200ms}}");
-        format!("  - {{name: {defect} {model}, history: {history}}}\n")
+        format!("  - {{name: {defect} {model}, history: {history}, expect: {{within: 30s}}}}\n")
     };
     let checks = String::from_iter((7000..).zip(&cells).map(check));
     for round in 0..balsa_tests::rounds(3) {
         let bench = Bench::new(&format!("{name}-{round}"));
         bench.deploy(&manifest, "statefulset/store");
         let run = bench.run_text(&format!("for: 12s\nfaults: [{{at: 6s, {fault}}}]\nchecks:\n{checks}"));
-        for (index, (defect, model)) in cells.iter().enumerate() {
-            let problem = run.result["findings"][index].get("problem").expect("a finding for each check");
-            assert!(
-                if *defect == "sound" { problem.is_null() } else { problem["violated"].is_object() },
-                "{defect} {model}: {problem}"
-            );
+        let problem = |index: usize| run.result["findings"][index].get("problem").expect("a finding for each check");
+        for (index, (defect, model, reason)) in cells.iter().enumerate() {
+            let found = problem(index);
+            let is_expected = match reason {
+                Some(reason) => found["violated"]["reason"].as_str().is_some_and(|text| text.contains(reason)),
+                None => found.is_null(),
+            };
+            assert!(is_expected, "{defect} {model}: {found}");
         }
+        assert!(problem(cells.len()).is_null(), "the fault did not take effect");
     }
 }
 

@@ -84,8 +84,7 @@ pub fn experiment(workload: &Workload, namespace: &str, no_power_loss: Option<&s
     let is_single = workload.replicas == Some(1);
     let check = |name: &str, client: Client| Check { name: Some(name.to_owned()), history: Some(client), ..Check::default() };
     let mut checks = vec![check("no acknowledged write is lost", Client { model: Some(Model::Set), ..client.clone() })];
-    let mut unchecked =
-        vec!["the replacement of a pod, which keeps only the data on claims (the fault delete checks it)".to_owned()];
+    let mut unchecked = Vec::new();
     if is_single || client.protocol == Some(Protocol::Etcd) {
         checks.push(check("reads and writes are linearizable", Client { model: Some(Model::Register), ..client.clone() }));
     } else {
@@ -108,7 +107,13 @@ pub fn experiment(workload: &Workload, namespace: &str, no_power_loss: Option<&s
         let cut = Fault { from: Some(all.clone()), duration: Some(Span(PARTITION)), ..Fault::default() };
         faults.push(Fault { kind: Kind::Partition, target: Some(one.clone()), ..cut });
     }
-    faults.push(Fault { kind: Kind::Kill, target: Some(one), ..Fault::default() });
+    faults.push(Fault { kind: Kind::Kill, target: Some(one.clone()), ..Fault::default() });
+    // A replica that comes back empty may need an operator, and does not show that the database has lost anything.
+    if is_single && workload.unsafe_deletion().is_none() {
+        faults.push(Fault { kind: Kind::Delete, target: Some(one), ..Fault::default() });
+    } else {
+        unchecked.push("the replacement of a pod, which keeps only the data on claims (the fault delete checks it)".to_owned());
+    }
     match no_power_loss {
         None => faults.push(Fault { kind: Kind::PowerLoss, target: Some(all), ..Fault::default() }),
         Some(reason) => unchecked.insert(0, format!("durability, since {reason}")),
@@ -171,9 +176,9 @@ mod tests {
         let replicated = experiment(&workload(3, json!([{"name": "db", "image": "postgres"}])), "shop", Some("why")).unwrap();
         let expected = "\
 # Not checked: durability, since why.
-# Not checked: the replacement of a pod, which keeps only the data on claims (the fault delete checks it).
 # Not checked: that reads are up to date, which replicas need not promise (the model register checks it).
 # Not checked: isolation across replicas (the model list-append checks it).
+# Not checked: the replacement of a pod, which keeps only the data on claims (the fault delete checks it).
 description: Built-in clients write to statefulset/db during faults.
 namespace: shop
 for: 27s
@@ -186,6 +191,7 @@ faults:
 ";
         assert_eq!(replicated.source, expected);
         let single = experiment(&workload(1, json!([{"name": "db", "image": "mysql"}])), "shop", None).unwrap();
-        assert_eq!((single.checks.len(), single.faults[1].kind), (3, Kind::PowerLoss));
+        assert_eq!(single.checks.len(), 3);
+        assert_eq!(Vec::from_iter(single.faults.iter().map(|fault| fault.kind)), [Kind::Kill, Kind::Delete, Kind::PowerLoss]);
     }
 }

@@ -41,7 +41,10 @@ pub fn not_checked(experiment: &Experiment, application: &[Observed], namespaces
         return own.into_iter().collect();
     }
     let has_clients = checks.iter().any(|check| check.requests().is_some());
+    let histories = Vec::from_iter(checks.iter().filter_map(|check| check.history.as_ref()));
+    let lacks_deletions = !histories.is_empty() && histories.iter().all(|client| !client.has_keys());
     let gaps = [
+        (lacks_deletions, "whether deleted data stays deleted (no history of registers with `keys`)"),
         (!has_clients, "whether its Services answer (no http or tcp check)"),
         (checks.iter().all(|check| check.history.is_none() && check.exec.is_none()), "its data (no history or exec check)"),
         (experiment.workload().is_none(), CONTROL_PLANE),
@@ -204,6 +207,10 @@ mod tests {
         assert_eq!(exec, ["whether its Services answer (no http or tcp check)", CONTROL_PLANE]);
         for check in ["{http: {service: web}}", "{tcp: {service: web}}"] {
             assert_eq!(gaps(check), ["its data (no history or exec check)", CONTROL_PLANE]);
+        }
+        for (model, has_gap) in [("set", true), ("register", false)] {
+            let found = gaps(&format!("{{history: {{pod: db, protocol: redis, model: {model}}}}}"));
+            assert_eq!(found[0].contains("stays deleted"), has_gap, "{found:?}");
         }
     }
 }

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
 use balsa_checks::Checked;
 use balsa_checks::application::lines::{MAX_ACCESSES, one_line};
-use balsa_checks::application::{Access, Completion, Ending, History, Model, recovery};
+use balsa_checks::application::{Access, Completion, Ending, Function, History, Model, recovery};
 use balsa_checks::record::{Micros, SECOND};
 use futures::future::{join_all, try_join_all};
 use rand::rngs::Xoshiro256PlusPlus;
@@ -162,6 +162,10 @@ impl<'a> Clients<'a> {
         }
     }
 
+    fn has_one_register(&self) -> bool {
+        self.demands.rules.model() == Model::Register && !self.client.has_keys()
+    }
+
     fn pause(&self) -> Duration {
         let every = self.client.every();
         // All clients begin at the same moments, or short operations would seldom overlap.
@@ -235,6 +239,13 @@ impl<'a> Clients<'a> {
         };
         retry(STEADY, first_writes).await.context("no client can write")?;
         self.generator.borrow_mut().keep_first_register();
+        let deletion = self.generator.borrow_mut().first_deletion();
+        // Only a client that could write has kept its session.
+        if let Some((pod, session)) = sessions.iter_mut().find(|(_, session)| session.is_some()) {
+            for request in &deletion {
+                retry(STEADY, async || self.attempt(pod, session, request).await).await.context("no client can delete")?;
+            }
+        }
         if self.client.has_readers() && !self.has_defect() {
             let readers = join_all(sessions.into_iter().map(|(pod, first)| self.start_reader(pod, first))).await;
             let readers = readers.into_iter().collect::<Result<_>>().map_err(|error| one_line(&format!("{error:#}")));
@@ -281,25 +292,29 @@ impl<'a> Clients<'a> {
         let mut last_read = 0;
         let mut no_write_since = None;
         let mut has_failed = true;
+        // Of several registers, those that this client has read since its last failure.
+        let mut checked = HashSet::new();
         while !self.has_defect() && self.replicas.name(replica) == pod {
             // A write right after a crash would hide that the only register has lost its value.
-            let mut must_read = has_failed && self.demands.rules.model() == Model::Register && !self.client.has_keys();
+            let mut must_read = has_failed && self.has_one_register();
             if let Phase::Recovery(since) = self.phase.get() {
                 must_read |= last_read <= since && self.now() > since;
             }
-            let read = self.generator.borrow().read();
-            let request = if must_read { read.clone() } else { self.generator.borrow_mut().choose(rng) };
+            let request = if must_read { self.generator.borrow().read() } else { self.generator.borrow_mut().choose(rng) };
             // So would a write after a loss without any error. A read right before it leaves a loss hardly any time.
-            let may_hide_loss = self.generator.borrow().may_hide_loss(&request);
-            if may_hide_loss {
-                let Ok(access) = self.read_extra(&mut session, &read, Duration::ZERO).await else { return };
-                if !access.is_ok() {
+            if request.function == Function::Write && request.key.is_none_or(|key| checked.insert(key)) {
+                let Ok(access) = self.read_extra(&mut session, &Request::read(request.key), Duration::ZERO).await else { return };
+                // With several registers the write is tried anyway: a replica that is cut off has to get some.
+                if !access.is_ok() && self.has_one_register() {
                     has_failed = true;
                     continue;
                 }
             }
             let Ok(access) = self.perform(&mut session, &request, || self.pause()).await else { return };
             has_failed = !access.is_ok();
+            if has_failed {
+                checked.clear();
+            }
             if access.is_ok() && access.is_read() {
                 last_read = access.called;
             }
@@ -444,11 +459,8 @@ impl Monitor for Clients<'_> {
         if let Err(cause) = &*self.readers.borrow() {
             caveats.push(format!("reads while a write hangs ({cause})"));
         }
-        if self.demands.rules.model() == Model::Register && !self.client.has_keys() {
+        if self.has_one_register() {
             caveats.push("a loss in the moment before a write, which hides it (one register; `keys: true` uses many)".to_owned());
-        }
-        if self.database.is_some() {
-            caveats.push("deletions (the built-in clients make none)".to_owned());
         }
         let end = super::End { healed, injections, recovered, defect: self.defect.take(), caveats };
         self.demands.judge(self.history.take(), end, clock)

@@ -14,6 +14,8 @@ const ACTIVE_KEYS: usize = 4;
 const ACTIVE_REGISTERS: usize = 2;
 /// After so many writes a key is replaced, so that answers stay short, and so that no later write can hide the loss of its value.
 const WRITES_PER_KEY: usize = 32;
+/// The share of the writes to several registers that delete theirs. It is then left alone, so that a value which returns is seen.
+const SHARE_OF_DELETIONS: f64 = 0.05;
 /// More than a history of the greatest length uses.
 pub const KEYS_PER_RUN: i64 = 20_000;
 const MAX_STEPS: usize = 4;
@@ -47,7 +49,7 @@ impl Request {
         Self { function, key: None, value }
     }
 
-    fn read(key: Option<i64>) -> Self {
+    pub fn read(key: Option<i64>) -> Self {
         Self { function: Function::Read, key, value: Value::Null }
     }
 
@@ -121,6 +123,21 @@ impl Generator {
         }
     }
 
+    /// A write of `null` to one of several registers.
+    fn delete_at(&mut self, place: usize) -> Request {
+        let (key, _) = self.active[place];
+        self.replace_key(place);
+        Request { function: Function::Write, key: Some(key), value: Value::Null }
+    }
+
+    /// Writes a register and deletes it, so that there is a deletion from the start. Empty without several registers.
+    pub fn first_deletion(&mut self) -> Vec<Request> {
+        if !self.has_keys {
+            return Vec::new();
+        }
+        vec![self.write_at(0), self.delete_at(0)]
+    }
+
     fn append(&mut self, place: usize) -> Value {
         json!(["append", self.key_to_write(place), self.new_value()])
     }
@@ -157,11 +174,6 @@ impl Generator {
     pub fn last_reads(&self) -> Vec<Request> {
         let count = if self.has_keys { 1 } else { KEYS_PER_LAST_READ };
         self.keys.clone().step_by(count).map(|start| self.read_keys((start..self.keys.end).take(count))).collect()
-    }
-
-    /// Whether this request could hide that the only register has lost its value.
-    pub fn may_hide_loss(&self, request: &Request) -> bool {
-        request.function == Function::Write && !self.has_keys
     }
 
     pub fn write(&mut self) -> Request {
@@ -210,6 +222,9 @@ impl Generator {
             return self.any_read(rng);
         }
         let place = if self.has_keys { rng.random_range(0..ACTIVE_REGISTERS) } else { 0 };
+        if self.has_keys && rng.random_bool(SHARE_OF_DELETIONS) {
+            return self.delete_at(place);
+        }
         if self.rules != (Rules::Register { cas: true }) || rng.random_bool(0.3) {
             return self.write_at(place);
         }
@@ -267,5 +282,25 @@ mod tests {
         let mut written = BTreeSet::from_iter(writes.map(|request| request.key));
         assert!(written.len() > 20 && written.insert(first.key));
         assert!(written.is_subset(&generator.last_reads().iter().map(|request| request.key).collect()));
+    }
+
+    #[test]
+    fn only_one_of_several_registers_is_deleted_and_never_written_again() {
+        let mut single = Generator::new(Rules::Register { cas: false }, false, 0);
+        assert!(single.first_deletion().is_empty());
+        assert!(requests(&mut single, 1).iter().all(|request| request.function == Function::Read || !request.value.is_null()));
+
+        let mut generator = Generator::new(Rules::Register { cas: true }, true, 100);
+        let mut all = generator.first_deletion();
+        assert_eq!(all[1].line(), r#"{"f":"write","key":100,"value":null}"#);
+        all.extend(requests(&mut generator, 1));
+        let mut deleted = BTreeSet::new();
+        for write in all.iter().filter(|request| request.function != Function::Read) {
+            assert!(!deleted.contains(&write.key), "{write:?}");
+            if write.value.is_null() {
+                deleted.insert(write.key);
+            }
+        }
+        assert!(deleted.len() > 20);
     }
 }
