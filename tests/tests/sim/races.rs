@@ -22,6 +22,12 @@ fn an_older_status_after_a_newer_one() {
     is_closed(include_str!("races/status.yaml"), "status-without-version", "--seeds 20", "no longer ready");
 }
 
+/// Not a race of Kubernetes, but as rare in a random schedule.
+#[test]
+fn a_binding_without_an_answer() {
+    is_closed(include_str!("races/lost-binding.yaml"), "lost-binding-stays-assumed", "--seeds 10", "is Pending");
+}
+
 mod long {
     use super::is_closed;
 
