@@ -15,7 +15,7 @@ const TOLERANCE: f64 = 0.2;
 /// This many failures say nothing.
 const STRAY_ERRORS: f64 = 2.0;
 /// With fewer writes before the faults, chance explains almost any later rate.
-const LEAST_BASELINE: usize = 10;
+pub const LEAST_BASELINE: usize = 10;
 
 /// Too few of the latest reads or writes have succeeded.
 #[derive(Debug)]

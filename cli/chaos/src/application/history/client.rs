@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
 use balsa_checks::Checked;
 use balsa_checks::application::lines::{MAX_ACCESSES, one_line};
-use balsa_checks::application::{Access, Completion, Ending, Function, History, Model, recovery};
+use balsa_checks::application::{Access, Completion, Ending, Function, History, Model, rate, recovery};
 use balsa_checks::record::{Micros, SECOND};
 use futures::future::{join_all, try_join_all};
 use rand::rngs::Xoshiro256PlusPlus;
@@ -239,12 +239,9 @@ impl<'a> Clients<'a> {
         };
         retry(STEADY, first_writes).await.context("no client can write")?;
         self.generator.borrow_mut().keep_first_register();
-        let deletion = self.generator.borrow_mut().first_deletion();
         // Only a client that could write has kept its session.
         if let Some((pod, session)) = sessions.iter_mut().find(|(_, session)| session.is_some()) {
-            for request in &deletion {
-                retry(STEADY, async || self.attempt(pod, session, request).await).await.context("no client can delete")?;
-            }
+            self.prepare(pod, session).await?;
         }
         if self.client.has_readers() && !self.has_defect() {
             let readers = join_all(sessions.into_iter().map(|(pod, first)| self.start_reader(pod, first))).await;
@@ -252,6 +249,26 @@ impl<'a> Clients<'a> {
             // What a second copy prints need not be an answer.
             let readers = self.defect.take().map_or(readers, Err);
             *self.readers.borrow_mut() = readers.map_err(|cause| format!("the client cannot run twice in a pod: {cause}"));
+        }
+        Ok(())
+    }
+
+    /// What has to come before the first fault, however early that is: a deletion, and enough writes to compare later ones with.
+    async fn prepare(&self, pod: &str, session: &mut Option<Session<'a>>) -> Result<()> {
+        let deletion = self.generator.borrow_mut().first_deletion();
+        for request in &deletion {
+            retry(STEADY, async || self.attempt(pod, session, request).await).await.context("no client can delete")?;
+        }
+        // One client has no conflicts, so it would succeed more often than they all will.
+        if self.client.needs_conflicts() {
+            return Ok(());
+        }
+        for _ in 0..rate::LEAST_BASELINE {
+            let write = self.generator.borrow_mut().write();
+            // A failure is a part of the baseline, and may have taken a whole timeout.
+            if self.attempt(pod, session, &write).await.is_err() {
+                break;
+            }
         }
         Ok(())
     }
