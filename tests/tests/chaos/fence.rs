@@ -27,6 +27,7 @@ fn refusals(cluster: &Cluster) -> usize {
     lines.filter(|line| line.contains("refused a write of a deposed leader") && line.contains("late-binding")).count()
 }
 
+#[balsa_tests::mark(alone)]
 #[test]
 fn a_paused_schedulers_binding_is_refused_in_its_successors_term() {
     let cluster = Cluster::under_test();
