@@ -24,6 +24,14 @@ fn a_step_of_the_controllers_clock_loses_no_node() {
 }
 
 #[test]
+fn a_clock_that_is_behind_may_take_ready_pods_for_unavailable() {
+    let folder = Folder::new();
+    folder.write("faults.yaml", include_str!("regressions/unavailable.yaml"));
+    let result = folder.json("sim run faults.yaml --size small --seed 50373 --no-shrink", 0);
+    assert!(result["judged"]["a rollout keeps to its strategy"].is_number(), "{result}");
+}
+
+#[test]
 fn a_grace_period_that_the_checks_do_not_know_is_left_out() {
     let folder = Folder::new();
     folder.write("cluster.yaml", "{version: 1, set: {controllers: {node-monitor-grace-period: 5m}}}");

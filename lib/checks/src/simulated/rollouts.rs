@@ -2,13 +2,13 @@
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use super::faults::oldest_report;
+use super::faults::{oldest_report, skew};
 use super::kinds::Kind;
 use super::object::number;
 use super::replay::{Moment, Step, replay};
 use super::state::{State, count};
 use crate::Checked;
-use crate::record::{Change, Part, Record, SECOND};
+use crate::record::{Change, Micros, Part, Record, SECOND};
 
 /// The Deployment's `replicas` for which a ReplicaSet got its size.
 fn sized_for(set: &Change) -> Option<usize> {
@@ -30,9 +30,15 @@ fn is_unsure(moment: &Moment<'_, '_>, deployment: &Change) -> bool {
     })
 }
 
+fn min_ready(set: &Change) -> Micros {
+    number(set.replica_set().and_then(|set| set.spec.min_ready_seconds)) as u64 * SECOND
+}
+
 pub fn excuses(moment: &Moment<'_, '_>) -> bool {
     moment.state.all(Kind::Deployment).into_iter().any(|deployment| {
-        is_scaling(&moment.state.children(deployment, Kind::ReplicaSet), deployment.replicas()) || is_unsure(moment, deployment)
+        let sets = moment.state.children(deployment, Kind::ReplicaSet);
+        let depends_on_clocks = skew(moment.record) > 0 && sets.len() > 1 && sets.iter().any(|set| min_ready(set) > 0);
+        is_scaling(&sets, deployment.replicas()) || is_unsure(moment, deployment) || depends_on_clocks
     })
 }
 
@@ -92,7 +98,11 @@ fn leaves_enough(step: &Step<'_, '_>, others: &[&Change], least: usize) -> bool 
     let size = set.replicas();
     let oldest = oldest_report(step.record, Part::Controllers, step.at);
     // Pods that are not yet available may always go.
-    let ready_for = number(set.replica_set().and_then(|set| set.spec.min_ready_seconds)) as u64 * SECOND;
+    let mut ready_for = min_ready(set);
+    // That wait starts by the node's clock and ends by the controller's: `IsPodAvailable` in Kubernetes' pkg/api/v1/pod/util.go.
+    if ready_for > 0 {
+        ready_for += skew(step.record);
+    }
     let mut available = step.state.children(set, Kind::Pod);
     available.retain(|pod| {
         !step.since(oldest.saturating_sub(ready_for), &mut |state| !state.with_uid(pod.uid()).is_some_and(Change::is_serving))
