@@ -25,10 +25,10 @@ fn a_step_of_the_controllers_clock_loses_no_node() {
 
 #[test]
 fn a_clock_that_is_behind_may_take_ready_pods_for_unavailable() {
-    let folder = Folder::new();
-    folder.write("faults.yaml", include_str!("regressions/unavailable.yaml"));
-    let result = folder.json("sim run faults.yaml --size small --seed 50373 --no-shrink", 0);
-    assert!(result["judged"]["a rollout keeps to its strategy"].is_number(), "{result}");
+    let result = Folder::new().json("sim --seed 50373 --size small --no-shrink", 0);
+    // If a change of the schedule leaves this seed without such a rollout, the check excuses nothing.
+    let judged = result["judged"]["a rollout keeps to its strategy"].as_f64();
+    assert!(judged.is_some_and(|share| share < 1.0), "{result}");
 }
 
 #[test]
