@@ -424,8 +424,7 @@ fn is_available(engine: &Engine, facts: &Facts, port: u16) -> bool {
     let layout = facts.layout();
     let is_own =
         || present::processes(engine, &layout).is_ok_and(|own| own.iter().any(|container| container.ports.contains(&port)));
-    let has_run = facts.own().next().is_some() || facts.saved().is_some_and(|saved| saved.has_record);
-    let attempts = if has_run && layout.ports().contains(&port) { 25 } else { 0 };
+    let attempts = if facts.has_had_ports() && layout.ports().contains(&port) { 25 } else { 0 };
     is_free()
         || (0..attempts).any(|_| {
             std::thread::sleep(Duration::from_millis(200));

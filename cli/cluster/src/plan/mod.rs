@@ -143,6 +143,11 @@ impl Facts {
         self.own().any(|container| self.is_here(container))
     }
 
+    /// Whether the ports of its layout were ever its own. A new clone has a record without ports, so its layout has the defaults.
+    pub fn has_had_ports(&self) -> bool {
+        self.own().next().is_some() || self.saved().is_some_and(|saved| saved.has_record && saved.settings.api_port.is_some())
+    }
+
     /// A container of another cluster that has this name on the engine.
     fn namesake(&self) -> Option<&Container> {
         self.own().find(|container| !self.is_here(container) && (container.is_in_volume() || container.folder().is_some()))

@@ -77,3 +77,18 @@ pub fn record(snapshot: &Settings, planned: &Layout) -> Layout {
     let layout = Layout::new(placed(snapshot, planned.settings()));
     Layout { in_volume: planned.in_volume, cni_conf: planned.cni_conf.clone(), ..layout }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_replaced_cluster_waits_for_its_ports() {
+        let snapshot = Layout::default().settings();
+        let clone = facts_after(&Facts { name: "clone".to_owned(), ..Facts::default() }, &snapshot, &[]).unwrap();
+        assert!(!clone.has_had_ports());
+        let saved = Saved { settings: snapshot.clone(), has_record: true, ..Saved::default() };
+        let existing = Facts { name: Layout::default().cluster, content: Content::Cluster(Box::new(saved)), ..Facts::default() };
+        assert!(facts_after(&existing, &snapshot, &[]).unwrap().has_had_ports());
+    }
+}
