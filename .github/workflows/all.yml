@@ -47,6 +47,7 @@ jobs:
           - all --part elsewhere
           - all --part applications
           - all --part verdicts
+          - all --part operators
           - all --part situations
           - all --part tutorial
           - all --part recipes

@@ -13,6 +13,7 @@ use crate::authn::front_proxy::FrontProxyFlags;
 use crate::authn::oidc::OidcFlags;
 use crate::dial::tcp::NetworkFlags;
 use crate::flow::config::Limits;
+use crate::pipeline::injected::StandingFaults;
 use crate::storage::etcd::Timeouts;
 
 /// Flags; each may also be given as `BALSA_<FLAG>`.
@@ -123,6 +124,9 @@ pub struct Config {
     /// The REST port's own certificate and client CA; no flag.
     #[arg(skip)]
     pub rest_tls: Option<TlsFiles>,
+    /// Faults for all clients of the REST port; no flag.
+    #[arg(skip)]
+    pub standing_faults: StandingFaults,
 }
 
 impl Config {

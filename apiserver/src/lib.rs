@@ -64,6 +64,7 @@ mod startup_tests;
 mod tests;
 
 pub use config::Config;
+pub use pipeline::injected::StandingFaults;
 pub use run::{check, run};
 
 /// This service as a process; `arguments` begin with the program's name.

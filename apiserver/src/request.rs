@@ -1,11 +1,13 @@
 //! The plain types of a request, shared by the pipeline and the stages that it calls. No IO.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 pub use balsa_api::decode::FieldValidation;
 use balsa_api::kind::{Kind, Part};
 use balsa_api::quota::Amounts;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::api_fault;
 use balsa_process::lock::Mutex;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
@@ -45,6 +47,19 @@ pub struct Call {
     pub charges: Mutex<Vec<Charge>>,
     /// What each of its writes requires of other keys.
     pub guards: Vec<Guard>,
+    /// Set if an injected fault may hit it.
+    pub faultable: Option<Box<Faultable>>,
+}
+
+/// What injected faults need to know of a request, and what they have done to it.
+#[derive(Debug, Default)]
+pub struct Faultable {
+    /// Without its writes.
+    pub request: api_fault::Request,
+    /// What it has stored so far.
+    pub written: Mutex<Vec<api_fault::Write>>,
+    /// The status that a write of it got. The server's own retries get it too.
+    pub refusal: OnceLock<u16>,
 }
 
 /// An amount that was added to a ResourceQuota's usage.
@@ -74,6 +89,7 @@ impl Call {
             annotations: Mutex::default(),
             charges: Mutex::default(),
             guards: Vec::new(),
+            faultable: None,
         }
     }
 

@@ -145,6 +145,7 @@ fn api(config: &Config, store: Arc<dyn Store>) -> anyhow::Result<Api> {
             addons: config.addons,
             network: config.network.clone(),
             standard_storage_class: config.standard_storage_class,
+            standing_faults: config.standing_faults,
         },
         hooks: admission::hooks::Hooks::default(),
     })

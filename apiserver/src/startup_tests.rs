@@ -33,6 +33,7 @@ pub(crate) fn unloaded_api(store: Arc<MemoryStore>) -> Arc<Api> {
             addons: true,
             network: Default::default(),
             standard_storage_class: false,
+            standing_faults: Default::default(),
         },
         hooks: crate::admission::hooks::Hooks::default(),
     })

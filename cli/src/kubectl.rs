@@ -4,7 +4,6 @@ use std::ffi::OsString;
 
 use anyhow::Result;
 use balsa_cluster::connect::access::Access;
-use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::disk::{kubeconfig, pki};
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::runtime;
@@ -35,9 +34,7 @@ pub fn kubectl(options: &Options) -> Result<()> {
     let (access, folder) =
         (Access::open(&layout)?, balsa_cluster::support::files::temporary_folder(&std::env::temp_dir(), "balsa-kubectl-")?);
     let path = folder.path().join("kubeconfig");
-    // Among machines there is no tunnel.
-    let api_port = if layout.machine.is_some() { layout.api_port } else { access.port(layout.context_port()) };
-    kubeconfig::write_to(&path, &Layout { api_port, apiservers: 1, api_address: None, ..layout }, &access.files)?;
+    access.write_kubeconfig(&path, layout)?;
     let ended = runtime::new()?.block_on(child::run(Command::new("kubectl").args(arguments).env("KUBECONFIG", path)));
     // `exit` runs no destructors, and the folder holds the administrator's key.
     drop(folder);

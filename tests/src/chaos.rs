@@ -81,7 +81,7 @@ impl Run {
         let kept = std::env::var_os("BALSA_CHAOS_REPORTS");
         let mut reports = kept.as_ref().map_or_else(tempfile::tempdir, tempfile::tempdir_in).expect("a folder");
         reports.disable_cleanup(kept.is_some());
-        let said = cluster.balsa("chaos", &[words, &["--report", &reports.path().to_string_lossy()]].concat());
+        let said = cluster.balsa("chaos", &[&["--report", &reports.path().to_string_lossy()], words].concat());
         eprintln!("{}{}", said.err, said.out);
         let entries = reports.path().read_dir().expect("the reports").flatten().map(|entry| entry.path());
         let folder = entries.into_iter().find(|path| path.is_dir()).unwrap_or_default();

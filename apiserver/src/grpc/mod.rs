@@ -152,6 +152,7 @@ fn call(caller: Caller, cause: Option<pb::Cause>, dry_run: bool, manager: String
         annotations: balsa_process::lock::Mutex::default(),
         charges: balsa_process::lock::Mutex::default(),
         guards: Vec::new(),
+        faultable: None,
     }
 }
 

@@ -12,6 +12,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 use super::body::{self, Body};
+use super::injected::{self, Intent};
 use super::read::Seen;
 use super::{Api, rules, steps};
 use crate::admission;
@@ -200,6 +201,7 @@ impl Api {
             let taken = self.fetch(target).await?.map(|found| found.value);
             return if taken.is_some() { Err(exists(taken)) } else { Ok(Seen::Read(Found::new(object, 0))) };
         }
+        let write = self.before_write(call, target, Intent::Create(&object)).await?;
         let uid = value::uid(&object).to_owned();
         let mut encoded = self.encode_for_put(target, &object).await?;
         let pending = Pending::new(object, encoded.text.take(), call.response);
@@ -209,6 +211,7 @@ impl Api {
                     key = target.key(), revision, user = call.caller.user, cause = call.cause, "created"
                 );
                 steps::created(call, target, &uid, revision, admission);
+                injected::written(call, write);
                 self.hear_definition(target.kind, revision).await;
                 Ok(pending.written(target, revision))
             }

@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use serde_json::Value;
 
 use super::graceful::{self, Outcome};
+use super::injected::{self, Intent};
 use super::list::{ListQuery, Listed};
 use super::{Api, fence, steps};
 use crate::admission;
@@ -49,6 +50,7 @@ impl Api {
                 if call.dry_run || options.dry_run {
                     return Ok(Deleted { found: Found::new(new, old.revision), gone });
                 }
+                let write = self.before_write(call, target, Intent::Delete(&old, options)).await?;
                 match self.carry_out(call, target, &old, &new, gone).await? {
                     Written::Done(revision) => {
                         if gone {
@@ -58,6 +60,7 @@ impl Api {
                         tracing::debug!(key = target.key(), revision, gone, user, cause, "deleted");
                         let verb = if gone { Verb::Delete } else { Verb::MarkDeleted };
                         steps::written(call, target, verb, crate::value::uid(&new), revision);
+                        injected::written(call, write);
                         envelope::set_revision(&mut new, revision);
                         return Ok(Deleted { found: Found::new(new, revision), gone });
                     }

@@ -10,6 +10,7 @@ pub mod decode;
 pub mod delete;
 pub mod fence;
 pub mod graceful;
+pub mod injected;
 pub mod legacy_token;
 pub mod list;
 mod managers;
@@ -55,6 +56,8 @@ pub struct Settings {
     pub network: crate::dial::tcp::NetworkFlags,
     /// Whether the storage classes include `standard`.
     pub standard_storage_class: bool,
+    /// Those of `balsa envtest`.
+    pub standing_faults: injected::StandingFaults,
 }
 
 /// Everything that a request needs.

@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use serde_json::Value;
 
 use super::body::{self, Body};
+use super::injected::{self, Intent};
 use super::read::Seen;
 use super::{Api, fence, rules, steps};
 use crate::admission;
@@ -117,7 +118,7 @@ impl Api {
         let mut new = change(&old.value)?;
         value::set_type(&mut new, kind);
         let claims = if by_rules { self.apply_rules(call, target, part, &mut new, &old.value).await? } else { Claims::default() };
-        let outcome = self.write_changed(call, target, old, new).await;
+        let outcome = self.write_changed(call, target, old, new, change).await;
         let fate = match &outcome {
             Ok(Attempt::Done(_)) => Fate::Written,
             Ok(Attempt::Lost(_)) => Fate::Refused,
@@ -128,7 +129,14 @@ impl Api {
     }
 
     /// The store transaction of a change.
-    async fn write_changed(&self, call: &Call, target: Target<'_>, old: &Found, mut new: Value) -> ApiResult<Attempt> {
+    async fn write_changed(
+        &self,
+        call: &Call,
+        target: Target<'_>,
+        old: &Found,
+        mut new: Value,
+        change: Change<'_>,
+    ) -> ApiResult<Attempt> {
         let kind = target.kind;
         let is_same = rules::is_same(&new, &old.value) && !rules::is_released(kind, &new, &old.value);
         let is_stale = async || self.store.is_stale(&target.key()).await.map_err(store_error);
@@ -140,6 +148,7 @@ impl Api {
         if call.dry_run {
             return self.unchanged(call, target, &Found::new(new, old.revision)).await;
         }
+        let write = self.before_write(call, target, Intent::Update(old, &new, change)).await?;
         let key = target.key();
         let conditions = fence::conditions(call, target, &old.value, (!gone).then_some(&new));
         let (written, text) = if gone {
@@ -152,6 +161,7 @@ impl Api {
             Written::Done(revision) => {
                 tracing::debug!(key, revision, gone, user = call.caller.user, cause = call.cause, "changed");
                 steps::written(call, target, if gone { Verb::Delete } else { Verb::Update }, value::uid(&new), revision);
+                injected::written(call, write);
                 if gone {
                     self.allocator().release_all(target, &old.value).await;
                 }

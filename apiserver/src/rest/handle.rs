@@ -128,11 +128,12 @@ impl Rest {
             if asked.path.is_empty() && asked.subresource != "proxy" {
                 super::options::check(&asked.verb, is_apply(&parts), &query)?;
             }
-            let call = call(&parts, &query, accepted.form, caller, now)?;
+            let mut call = call(&parts, &query, accepted.form, caller, now)?;
+            call.faultable = injected::faultable(&call.caller, &asked, self.api.settings.standing_faults);
             let body = if captures { Box::pin(capture::request(&trail, &parts, body)).await? } else { body };
             let exchange = exchange(&parts, route, query, accepted, call);
             let serve = || self.with_flow_control(&exchange, &asked, Request::from_parts(parts, body));
-            let answered = injected::around(&exchange.call.caller, &asked, serve).await;
+            let answered = injected::around(&exchange.call, &asked, serve).await;
             let mut response = answered.unwrap_or_else(|error| Answer::from(error).into_response(accepted));
             trail.annotate(&exchange.call.annotations.lock());
             for warning in answer::warnings(&exchange.call.warnings.lock()) {
@@ -330,6 +331,7 @@ fn call(request: &Parts, query: &Query, form: Form, caller: Caller, now: Timesta
         annotations: Mutex::default(),
         charges: Mutex::default(),
         guards: Vec::new(),
+        faultable: None,
     })
 }
 

@@ -8,17 +8,16 @@ use http::Response;
 
 use crate::authn::Caller;
 use crate::authz::rbac::Attributes;
-use crate::request::outcome_unknown;
+use crate::pipeline::injected::{CAUSE, StandingFaults, error};
+use crate::request::{Call, Faultable};
 
-const CAUSE: &str = "injected by balsa fault";
-
-/// What injectors are told of a request; `None` unless a ServiceAccount makes it.
-pub fn request(caller: &Caller, verb: &str, resource: &str, name: &str) -> Option<Request> {
+/// What injectors are told of a watch; `None` unless a ServiceAccount makes it.
+pub fn watch(caller: &Caller, resource: &str) -> Option<Request> {
     caller.user.starts_with(SERVICE_ACCOUNT).then(|| Request {
         user: caller.user.clone(),
-        verb: verb.to_owned(),
+        verb: "watch".to_owned(),
         resource: resource.to_owned(),
-        name: name.to_owned(),
+        ..Request::default()
     })
 }
 
@@ -27,34 +26,41 @@ pub fn watch_error() -> ApiError {
     ApiError::expired(format!("too old resource version: {CAUSE}"))
 }
 
-/// The error as the server gives it for a real cause.
-fn error(code: u16, asked: &Attributes) -> ApiError {
-    let (group, version, resource) = (asked.group.as_str(), asked.version.as_str(), asked.resource.as_str());
-    match code {
-        409 => ApiError::conflict(&GroupVersionResource::new(group, version, resource), &asked.name, CAUSE),
-        429 => ApiError::too_many_requests(format!("Too many requests: {CAUSE}"), 1),
-        503 => ApiError::unavailable(CAUSE),
-        504 => outcome_unknown(CAUSE),
-        _ => ApiError::internal(CAUSE),
+/// `None` if no fault can hit this request.
+pub fn faultable(caller: &Caller, asked: &Attributes, standing: StandingFaults) -> Option<Box<Faultable>> {
+    let has_injector = is_active() && caller.user.starts_with(SERVICE_ACCOUNT);
+    if !has_injector && standing.conflict_percent == 0 {
+        return None;
     }
+    let request = Request {
+        user: caller.user.clone(),
+        verb: asked.verb.clone(),
+        resource: asked.resource.clone(),
+        subresource: asked.subresource.clone(),
+        name: asked.name.clone(),
+        writes: Vec::new(),
+    };
+    Some(Box::new(Faultable { request, ..Faultable::default() }))
 }
 
 /// Lets active faults delay a request, refuse it, or take its response away.
-pub async fn around<F>(caller: &Caller, asked: &Attributes, serve: impl FnOnce() -> F) -> ApiResult<Response<Body>>
+pub async fn around<F>(call: &Call, asked: &Attributes, serve: impl FnOnce() -> F) -> ApiResult<Response<Body>>
 where
     F: Future<Output = ApiResult<Response<Body>>>,
 {
-    let request = is_active().then(|| request(caller, &asked.verb, &asked.resource, &asked.name)).flatten();
-    if let Some(request) = &request
-        && let Some(code) = request.error_at(Stage::Received).await
+    let refuse = |code| error(code, &GroupVersionResource::new(&asked.group, &asked.version, &asked.resource), &asked.name);
+    if let Some(faultable) = &call.faultable
+        && let Some(code) = faultable.request.error_at(Stage::Received).await
     {
-        return Err(error(code, asked));
+        return Err(refuse(code));
     }
     let response = serve().await?;
-    if let Some(request) = request.filter(|_| response.status().is_success())
-        && let Some(code) = request.error_at(Stage::Succeeded).await
-    {
-        return Err(error(code, asked));
+    if let Some(faultable) = call.faultable.as_ref().filter(|_| response.status().is_success()) {
+        let writes = std::mem::take(&mut *faultable.written.lock());
+        let request = Request { writes, ..faultable.request.clone() };
+        if let Some(code) = request.error_at(Stage::Succeeded).await {
+            return Err(refuse(code));
+        }
     }
     Ok(response)
 }

@@ -399,8 +399,8 @@ impl Rest {
             return Err(no_stream());
         }
         let (watcher, first) = self.api.watch(&found, selection, &WatchQuery::parse(query)).await?;
-        let faultable = super::injected::request(&exchange.call.caller, "watch", kind.names().plural, "");
-        let events = watch::Events::new(watcher, first, shown, faultable);
+        let faultable = super::injected::watch(&exchange.call.caller, kind.names().plural);
+        let events = watch::Events::new(watcher, first, shown, faultable, self.api.settings.standing_faults.watch_lag);
         Ok(match upgrade::wish(request.headers())? {
             Wish::WebSocket { key, offers } => self.streaming.watch(request, &key, &offers, events.into_messages()),
             Wish::Spdy { .. } | Wish::Plain => events.into_response(),

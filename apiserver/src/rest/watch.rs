@@ -184,12 +184,14 @@ pub struct Events {
     over: bool,
     /// Of a watch that injected faults may hold back or end.
     faultable: Option<api_fault::Request>,
+    /// How long the events after the first ones are held back.
+    lag: Duration,
 }
 
 impl Events {
     /// `first` comes before what `watcher` tells.
-    pub fn new(watcher: Watcher, first: Vec<Notice>, shown: Shown, faultable: Option<api_fault::Request>) -> Self {
-        Self { watcher, first, shown, columns_sent: false, over: false, faultable }
+    pub fn new(watcher: Watcher, first: Vec<Notice>, shown: Shown, faultable: Option<api_fault::Request>, lag: Duration) -> Self {
+        Self { watcher, first, shown, columns_sent: false, over: false, faultable, lag }
     }
 
     fn encode(&mut self, notices: Vec<Notice>) -> Vec<Event> {
@@ -240,6 +242,7 @@ impl Events {
             if self.over {
                 return None;
             }
+            let lags = self.first.is_empty() && !self.lag.is_zero();
             let next = async { if self.first.is_empty() { self.watcher.next().await } else { std::mem::take(&mut self.first) } };
             let notices = match &self.faultable {
                 None => next.await,
@@ -252,6 +255,9 @@ impl Events {
                     notices.unwrap_or_else(|| vec![Notice::Failed(super::injected::watch_error())])
                 }
             };
+            if lags {
+                tokio::time::sleep(self.lag).await;
+            }
             let objects = notices.iter().filter_map(|notice| match notice {
                 Notice::Added(object) | Notice::Modified(object) | Notice::Deleted(object) => Some(object),
                 _ => None,

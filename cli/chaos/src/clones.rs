@@ -144,8 +144,12 @@ impl<'a> Clones<'a> {
         let mut words = vec!["up", "--cluster", &self.name, "--from", &self.name, "--no-merge"];
         words.extend(self.claims.iter().flat_map(|claim| ["--chaos-claim", claim]));
         run(&words)?;
-        let layout = Flags::from(Settings { cluster: Some(self.name.clone()), ..Settings::default() }).find()?;
-        runtime.block_on(Cluster::discover(Site::of(&layout)?))
+        runtime.block_on(Cluster::discover(Site::of(&self.layout()?)?))
+    }
+
+    /// That of the present clone.
+    pub fn layout(&self) -> Result<Layout> {
+        Flags::from(Settings { cluster: Some(self.name.clone()), ..Settings::default() }).find()
     }
 }
 

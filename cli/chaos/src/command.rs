@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use balsa_checks::Verdict;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::state::select::Flags;
@@ -24,6 +24,7 @@ use crate::experiment::Experiment;
 use crate::fault::Kind;
 use crate::history_file::{self, CheckOptions};
 use crate::needs::needs_disk;
+use crate::operator::{self, OperatorOptions};
 use crate::pods::{By, Name, Pods};
 use crate::run::{self, RunOptions};
 use crate::search::{self, Search, replay};
@@ -31,7 +32,7 @@ pub use crate::session::Explainer;
 use crate::session::{self, Done, Session};
 use crate::target::Target;
 use crate::terminal::{print, print_part, progress, verbatim, warn_of_no_effect};
-use crate::values::Span;
+use crate::values::{MAX_DURATION, Span, Time, Unlimited};
 use crate::{no_effect, report, schedule, workload};
 
 /// The exit code of UNKNOWN, and of a run that could not take place.
@@ -84,9 +85,9 @@ pub struct ChaosOptions {
     /// Also of an experiment's checks and targets [default: the experiment's, else default].
     #[arg(long, short, global = true, value_name = "NAME")]
     namespace: Option<Name>,
-    /// How long faults are injected [default: 60s; with --search 10m].
-    #[arg(long = "for", global = true, value_name = "DURATION")]
-    duration: Option<Span>,
+    /// How long faults are injected [default: 60s; with --search or for an operator 10m].
+    #[arg(long = "for", global = true, value_name = "DURATION", value_parser = any_duration)]
+    duration: Option<Duration>,
     /// Only these kinds of fault [default: those for Balsa's processes, except engine-restart].
     #[arg(long, global = true, value_name = "FAULT", value_delimiter = ',')]
     only: Vec<Kind>,
@@ -105,10 +106,17 @@ enum ChaosVerb {
         #[arg(required = true, value_name = "NAME|FILE|all")]
         experiments: Vec<String>,
     },
+    /// Find an operator's bugs: try each of its writes with each fault, on a clone.
+    Operator(Box<OperatorOptions>),
     /// List the ready-made experiments.
     List,
     /// Check an operation history from a file, without a cluster.
     Check(CheckOptions),
+}
+
+/// Only an operator's search may last longer than [`MAX_DURATION`], which [`ChaosOptions::validate`] checks.
+fn any_duration(text: &str) -> Result<Duration, String> {
+    text.parse().map(|Unlimited(duration)| duration)
 }
 
 impl ChaosOptions {
@@ -117,7 +125,7 @@ impl ChaosOptions {
     }
 
     fn runs_on_clone(&self) -> bool {
-        self.clone || self.data && !self.no_clone
+        self.clone || self.data && !self.no_clone || matches!(self.verb, Some(ChaosVerb::Operator(_)))
     }
 
     /// Why the claims of `--data` cannot get chaos disks.
@@ -135,6 +143,10 @@ impl ChaosOptions {
 
     /// Refuses flags that would have no effect.
     fn validate(&self) -> Result<()> {
+        if matches!(self.verb, Some(ChaosVerb::Operator(_))) {
+            return self.validate_for_operator();
+        }
+        ensure!(self.duration.is_none_or(|duration| duration <= MAX_DURATION), "--for is {}", Time::Real.too_long());
         let runs_files = matches!(self.verb, Some(ChaosVerb::Run { .. }));
         let draws_faults = self.duration.is_some() || self.restricts_faults();
         let needs_clones = self.runs_on_clone() || self.shrink;
@@ -173,6 +185,27 @@ impl ChaosOptions {
         Ok(())
     }
 
+    fn validate_for_operator(&self) -> Result<()> {
+        let RunOptions { seed, lie, plant, engine, .. } = &self.run;
+        let others = [
+            ("an application", self.subject.is_some()),
+            ("--search", self.search),
+            ("--outlast", self.outlast.is_some()),
+            ("--shrink", self.shrink),
+            ("--dry-run", self.dry_run),
+            (CONSENT, self.allow_two_writers),
+            ("--target", !self.target.is_empty()),
+            ("--seed", seed.is_some()),
+            ("--lie", lie.is_some()),
+            ("--plant", plant.is_some()),
+            ("--shared-engine", engine.shared_engine),
+        ];
+        match others.into_iter().find(|(_, is_given)| *is_given) {
+            Some((flag, _)) => bail!("{flag} does not apply to `chaos operator`"),
+            None => Ok(()),
+        }
+    }
+
     /// Warns of the flags that are accepted and have nothing to act on. `list` has no experiments.
     fn warn(&self, experiments: &[Experiment]) {
         let mut unused = if experiments.is_empty() || self.dry_run {
@@ -201,7 +234,7 @@ impl ChaosOptions {
         };
         search::Options {
             seed,
-            duration: self.duration,
+            duration: self.duration.map(Span),
             outlast: self.outlast,
             only: &self.only,
             targets,
@@ -217,6 +250,7 @@ pub fn chaos(options: &ChaosOptions, runtime: &Runtime, flags: &Flags, explainer
     let output = options.run.output;
     options.validate()?;
     let mut experiments = match &options.verb {
+        Some(ChaosVerb::Operator(own)) => return search_operator(options, own, runtime, flags, explainer).map(exit_code),
         Some(ChaosVerb::List) => {
             options.warn(&[]);
             list(output)?;
@@ -230,15 +264,14 @@ pub fn chaos(options: &ChaosOptions, runtime: &Runtime, flags: &Flags, explainer
         None if options.subject.is_some() => Vec::new(),
         None if options.search => vec![Experiment::default()],
         None => {
-            let duration = options.duration.unwrap_or(Span(Duration::from_secs(60)));
+            let duration = Span(options.duration.unwrap_or(Duration::from_secs(60)));
             let faults = schedule::draw(seed, duration.0, &options.only, &options.target)?;
             vec![Experiment { name: "random".to_owned(), duration, faults, is_in_turn: true, ..Experiment::default() }]
         }
     };
     ensure!(!options.search || experiments.len() <= 1, "--search takes one experiment");
     let layout = &flags.find()?;
-    let cluster = &runtime.block_on(Cluster::discover(Site::of(layout)?))?;
-    ensure!(cluster.site.machines.is_none(), "{}", crate::cluster::ON_MACHINES);
+    let cluster = &discover(runtime, layout)?;
     for experiment in experiments.iter_mut().filter(|_| options.namespace.is_some()) {
         experiment.namespace.clone_from(&options.namespace);
     }
@@ -279,8 +312,30 @@ pub fn chaos(options: &ChaosOptions, runtime: &Runtime, flags: &Flags, explainer
     if options.runs_on_clone() && options.no_disks(cluster, layout).is_none() {
         claims = runtime.block_on(claims::needing_disks(cluster, &experiments))?;
     }
-    let job = Job { options, cluster, layout, experiments, search, seed, claims };
+    let job = Job { options, cluster, layout, experiments, search, operator: None, seed, claims };
     job.run(runtime, explainer).map(exit_code)
+}
+
+fn discover(runtime: &Runtime, layout: &Layout) -> Result<Cluster> {
+    let cluster = runtime.block_on(Cluster::discover(Site::of(layout)?))?;
+    ensure!(cluster.site.machines.is_none(), "{}", crate::cluster::ON_MACHINES);
+    Ok(cluster)
+}
+
+fn search_operator(
+    options: &ChaosOptions,
+    own: &OperatorOptions,
+    runtime: &Runtime,
+    flags: &Flags,
+    explainer: &Explainer<'_>,
+) -> Result<Verdict> {
+    let settings = operator::Settings::new(own, &options.only, options.duration.map(Span), options.allow_shared_volumes)?;
+    let layout = &flags.find()?;
+    let cluster = &discover(runtime, layout)?;
+    let namespace = options.namespace.as_ref().map_or("default", |name| &name.0);
+    let operator = Some(runtime.block_on(operator::Search::plan(cluster, layout, settings, namespace))?);
+    let job = Job { options, cluster, layout, experiments: Vec::new(), search: None, operator, seed: 0, claims: BTreeSet::new() };
+    job.run(runtime, explainer)
 }
 
 fn list(output: Output) -> Result<()> {
@@ -305,6 +360,11 @@ pub fn exit_code(verdict: Verdict) -> ExitCode {
     })
 }
 
+fn write_junit(session: &Session<'_>, all: Vec<Done>) -> Result<Vec<Done>> {
+    report::write(&session.folder.join("junit.xml"), &report::junit::render(all.iter().map(|done| &done.report)))?;
+    Ok(all)
+}
+
 /// What a command is about to run.
 struct Job<'a> {
     options: &'a ChaosOptions,
@@ -314,6 +374,8 @@ struct Job<'a> {
     /// Of a search, only the first round.
     experiments: Vec<Experiment>,
     search: Option<Search>,
+    /// It makes its own runs, in place of experiments.
+    operator: Option<operator::Search>,
     seed: u64,
     /// Those that get chaos disks on a clone.
     claims: BTreeSet<String>,
@@ -369,8 +431,13 @@ impl Job<'_> {
 
     fn run_and_shrink(&self, session: &Session<'_>) -> Result<Verdict> {
         let clones = if self.needs_clones() { Some(Clones::save(self.cluster, self.layout, &self.claims)?) } else { None };
-        let all = match &clones {
-            Some(clones) if self.options.runs_on_clone() => self.run_on(session, &clones.fresh(session.runtime)?)?,
+        let all = match (&clones, &self.operator) {
+            (Some(clones), Some(search)) => {
+                let done = search.run(session, self.cluster, clones)?;
+                session.print(done.text.clone());
+                write_junit(session, vec![done])?
+            }
+            (Some(clones), None) if self.options.runs_on_clone() => self.run_on(session, &clones.fresh(session.runtime)?)?,
             _ => self.run_on(session, self.cluster)?,
         };
         if let Some(clones) = clones.filter(|_| self.options.shrink) {
@@ -399,8 +466,7 @@ impl Job<'_> {
         {
             progress(format_args!("cannot remove the workload ({error:#}); `{} fault heal` does it later", cluster.site.program));
         }
-        report::write(&session.folder.join("junit.xml"), &report::junit::render(all.iter().map(|done| &done.report)))?;
-        Ok(all)
+        write_junit(session, all)
     }
 
     fn run_experiments(&self, session: &Session<'_>, cluster: &Cluster) -> Result<Vec<Done>> {

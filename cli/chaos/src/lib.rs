@@ -3,7 +3,7 @@
 //! A run (`run.rs`) starts a recording workload (`workload/`) or the checks of a user's application (`application/`), injects the
 //! faults of an experiment (`experiment/`, `nemesis.rs`), waits for the cluster to settle (`settle.rs`), reads the observer's
 //! revisions (`archive.rs`), has `balsa_checks` judge the record, and writes the report (`report/`). Each fault is held by a process
-//! of its own (`inject/`), which heals it whatever happens to the tool (`order.rs`).
+//! of its own (`inject/`), which heals it whatever happens to the tool (`order.rs`). `operator/` has runs and an oracle of its own.
 
 #![deny(unsafe_code)]
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "the shared modules also serve `inject`"))]
@@ -31,6 +31,7 @@ pub mod menu;
 mod needs;
 pub mod nemesis;
 mod no_effect;
+mod operator;
 pub mod order;
 pub mod pods;
 mod recorded;

@@ -295,7 +295,7 @@ impl Nemesis<'_> {
                         injection.effect = Effect::Measured(text);
                     }
                     Reply::Load(load) => injection.load = Some(load),
-                    Reply::Folders(_) | Reply::Sample(..) | Reply::Surveyed(_) | Reply::Demand(_) => {}
+                    Reply::Folders(_) | Reply::Question(_) | Reply::Sample(..) | Reply::Surveyed(_) | Reply::Demand(_) => {}
                     Reply::Healed => break,
                 },
                 sides = looked_up, if !order.duration.is_zero() => {

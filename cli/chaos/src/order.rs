@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use balsa_process::api_fault;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -74,6 +75,8 @@ pub enum Details {
         whole_pods: bool,
     },
     Api(ApiFault),
+    /// Pass the API servers' questions about this user's requests on to the tool.
+    Relay(String),
     File(FileFault),
     /// All containers of pods that lose power.
     PowerLoss(Vec<PodContainer>),
@@ -220,6 +223,23 @@ impl std::fmt::Display for Effect {
 pub enum Update {
     Sides(Sides),
     Prolonged(bool),
+    Answer(Answer),
+}
+
+/// What an API server asks about a request, which waits for the [`Answer`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ApiQuestion {
+    pub id: u64,
+    pub request: api_fault::Request,
+    pub stage: api_fault::Stage,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Answer {
+    /// The question's.
+    pub id: u64,
+    /// The error for the request; `None` lets it go on.
+    pub code: Option<u16>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -248,6 +268,8 @@ pub enum Reply {
     Demand(f64),
     /// The answer to [`Action::List`].
     Folders(Vec<PathBuf>),
+    /// Of [`Details::Relay`].
+    Question(ApiQuestion),
     Healed,
 }
 

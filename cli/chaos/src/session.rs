@@ -95,6 +95,18 @@ pub struct Done {
     has_begun: bool,
 }
 
+impl Done {
+    /// `page` is the file of the saved report.
+    pub fn new(experiment: Experiment, seed: u64, report: Report, page: PathBuf) -> Self {
+        let mut text = Text::from(Line::default());
+        text.append(report::text::render(&report));
+        text.push(Line::from("report: ").hang().with(Style::Link, page.display()));
+        text.push("");
+        let headline = report.headline();
+        Self { experiment, seed, headline, text, page, has_begun: true, report: Report { record: Default::default(), ..report } }
+    }
+}
+
 impl<'a> Session<'a> {
     /// `cluster` is the user's own, also if the runs are on a clone.
     pub fn open(
@@ -120,6 +132,12 @@ impl<'a> Session<'a> {
         // The task that takes the signal runs only while the runtime does.
         self.runtime.block_on(async { tokio::time::sleep(std::time::Duration::from_millis(1)).await });
         self.interrupt.is_cancelled()
+    }
+
+    /// Does the work, unless Ctrl-C comes first.
+    pub fn until_interrupted<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        ensure!(!self.is_interrupted(), "interrupted");
+        self.runtime.block_on(self.interrupt.run_until_cancelled(work)).unwrap_or_else(|| Err(anyhow!("interrupted")))
     }
 
     /// For an experiment that follows other faults or the start of a clone: the system may need more time before it can begin. If
@@ -176,18 +194,6 @@ impl<'a> Session<'a> {
         let folder = self.folder.join(&experiment.name);
         let page = report.save(&folder, &experiment.source, |pod, page| (explainer.story)(&cluster.site, pod, page))?;
         runtime.block_on(recorded.end(cluster, report.verdict, &page));
-        let mut text = Text::from(Line::default());
-        text.append(report::text::render(&report));
-        text.push(Line::from("report: ").hang().with(Style::Link, page.display()));
-        text.push("");
-        Ok(Done {
-            experiment,
-            seed,
-            headline: report.headline(),
-            text,
-            page,
-            has_begun: has_begun.get(),
-            report: Report { record: Default::default(), ..report },
-        })
+        Ok(Done { has_begun: has_begun.get(), ..Done::new(experiment, seed, report, page) })
     }
 }

@@ -123,6 +123,12 @@ chaos run:
   examples:
     - ["", balsa chaos run leader-paused]
     - ["Run your own on a clone, and shorten it if it fails", balsa chaos run db.yaml --clone --shrink]
+chaos operator:
+  common: [filename, namespace, for, check, ignore, replay, resume, output, cluster]
+  inherits: [namespace, for, only, allow-shared-volumes, keep, report, output, cluster, state, config]
+  examples:
+    - [Apply a manifest in each run, balsa chaos operator deployment/backups -f backup.yaml]
+    - ["Run your own steps, for up to 45 minutes", balsa chaos operator deployment/backups --for 45m -- ./steps.sh]
 chaos list:
   inherits: [output]
   examples: [["", balsa chaos list]]

@@ -23,6 +23,13 @@ pub fn generate_name_with(random: &mut impl Rng, prefix: &str) -> String {
     format!("{}{}", &prefix[..end], suffix(random, SUFFIX))
 }
 
+/// Whether [`generate_name`] can have made this name of this prefix. The pods of a StatefulSet have a prefix, and names of another form.
+pub fn is_generated(name: &str, prefix: &str) -> bool {
+    let kept = &prefix.as_bytes()[..prefix.len().min(MAX_NAME - SUFFIX)];
+    let suffix = name.as_bytes().strip_prefix(kept).filter(|_| !prefix.is_empty());
+    suffix.is_some_and(|suffix| suffix.len() == SUFFIX && suffix.iter().all(|letter| ALPHABET.contains(letter)))
+}
+
 /// [`generate_name_with`] the thread's generator.
 pub fn generate_name(prefix: &str) -> String {
     generate_name_with(&mut balsa_chance::Chance, prefix)

@@ -71,7 +71,7 @@ impl fmt::Display for Verdict {
 }
 
 /// One operation or observation of a counterexample.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, serde::Deserialize)]
 pub struct Operation {
     /// The client, watcher or component that made it.
     pub lane: String,

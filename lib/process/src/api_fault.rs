@@ -16,6 +16,8 @@ use tokio::sync::watch;
 pub const SOCKET_PREFIX: &str = "balsa-fault-api-";
 /// The beginning of a ServiceAccount's user name.
 pub const SERVICE_ACCOUNT: &str = "system:serviceaccount:";
+/// The status in place of a lost answer. It is a gateway timeout: the outcome is unknown.
+pub const LOST: u16 = 504;
 
 static INJECTORS: LazyLock<watch::Sender<Vec<PathBuf>>> = LazyLock::new(watch::Sender::default);
 
@@ -25,13 +27,46 @@ pub struct Request {
     pub user: String,
     pub verb: String,
     pub resource: String,
+    #[serde(default)]
+    pub subresource: String,
     pub name: String,
+    /// At [`Stage::Writing`] the change that it is about to store, and at [`Stage::Succeeded`] those that it has stored.
+    #[serde(default)]
+    pub writes: Vec<Write>,
+}
+
+/// A change of one object. A request that changes nothing, such as a dry run or a repeated apply, has none.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Write {
+    pub action: Action,
+    pub api_version: String,
+    /// The plural.
+    pub resource: String,
+    pub namespace: String,
+    pub name: String,
+    pub generate_name: String,
+    /// The fields that an update changes, without their values and without the indexes of lists: `status.conditions.reason`.
+    pub fields: Vec<String>,
+    /// Whether the request names a resourceVersion. Only then can it get a conflict.
+    pub is_conditional: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Action {
+    #[default]
+    Create,
+    Update,
+    /// Also if finalizers or a grace period keep the object for a while.
+    Delete,
 }
 
 /// How far a request has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stage {
     Received,
+    /// It has been admitted, and is about to store a change. With the answer 409, the server first rewrites the object as another
+    /// writer would, so that its watchers get an event.
+    Writing,
     /// It has succeeded, and the response is about to be sent.
     Succeeded,
     /// A watch is about to send events.

@@ -18,6 +18,7 @@ const EXEMPT: &str = "xtask/lint-exempt.txt";
 
 /// Files and folders of Python that is typed. mypy reads each by itself, because their modules have the same names.
 const PYTHON: &[&str] = &[
+    "docs/chaos/backups",
     "docs/chaos/etcd",
     "docs/chaos/mongodb",
     "docs/chaos/nats",
@@ -44,6 +45,7 @@ const PYTHON: &[&str] = &[
     "tests/peers/dns_differential.py",
     "tests/peers/envtest.py",
     "tests/scenarios/harness",
+    "tests/tests/operators",
 ];
 
 /// Fails where a new file has a finding, which it prints.

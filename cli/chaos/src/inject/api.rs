@@ -1,27 +1,17 @@
 //! Faults in the API for one ServiceAccount. The API servers ask this injector about each of its requests (`balsa_process::api_fault`).
 
-use std::collections::HashMap;
-use std::io::{Read as _, Write as _};
-use std::os::unix::net::{UnixListener, UnixStream};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use balsa_checks::counted;
-use balsa_process::api_fault::{Request, SOCKET_PREFIX, Stage};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use balsa_process::api_fault::{LOST, Request, Stage};
 use parking_lot::Mutex;
 
-use super::failpoint::root_of;
-use super::process::{self, Pids};
-use super::{Held, Proof};
+use super::api_sockets::Sockets;
+use super::{Held, Proof, process};
 use crate::fault::Kind;
 use crate::order::{ApiFault, Order, Sides};
-
-/// A gateway timeout: the outcome is unknown.
-const LOST: u16 = 504;
 
 /// Whether a fault can hit a request at this stage. Pure.
 fn applies(kind: Kind, fault: &ApiFault, request: &Request, stage: Stage) -> bool {
@@ -95,59 +85,26 @@ impl Shared {
         }
         None
     }
-
-    fn serve(&self, mut stream: UnixStream) -> Option<()> {
-        let mut question = Vec::new();
-        stream.read_to_end(&mut question).ok()?;
-        let (request, stage) = serde_json::from_slice(&question).ok()?;
-        let code = applies(self.kind, &self.fault, &request, stage).then(|| self.decide(&request))??;
-        stream.write_all(code.to_string().as_bytes()).ok()
-    }
 }
 
 pub struct Api {
     shared: Arc<Shared>,
-    name: String,
-    pids: Pids,
-    /// By API server.
-    sockets: HashMap<Pid, PathBuf>,
+    sockets: Sockets,
 }
 
 impl Api {
     pub fn new(order: &Order, kind: Kind, fault: &ApiFault, sides: Arc<Mutex<Sides>>) -> Self {
         let delay = Duration::from_millis(order.amount.unsigned_abs());
         let shared = Arc::new(Shared { kind, fault: fault.clone(), delay, sides, counts: Mutex::default() });
-        Self { shared, name: format!("{SOCKET_PREFIX}{}", order.id), pids: Pids::default(), sockets: HashMap::new() }
-    }
-
-    fn listen(&mut self, pid: Pid) -> std::io::Result<()> {
-        let path = root_of(pid).join(&self.name);
-        if self.sockets.get(&pid).is_none_or(|path| !path.exists()) {
-            // That of the server's last run.
-            std::fs::remove_file(&path).ok();
-            let (listener, shared) = (UnixListener::bind(&path)?, self.shared.clone());
-            std::thread::spawn(move || {
-                for (stream, shared) in listener.incoming().flatten().zip(std::iter::repeat(shared)) {
-                    std::thread::spawn(move || shared.serve(stream));
-                }
-            });
-            self.sockets.insert(pid, path);
-        }
-        Ok(kill(pid, Signal::SIGURG)?)
+        let own = shared.clone();
+        let answer = move |request, stage| applies(kind, &own.fault, &request, stage).then(|| own.decide(&request))?;
+        Self { shared, sockets: Sockets::new(order, answer) }
     }
 }
 
 impl Held for Api {
     fn apply(&mut self, sides: &Sides) -> Result<()> {
-        for server in &sides.peers {
-            if let Some(pid) = self.pids.of(&server.container)
-                && let Err(error) = self.listen(pid)
-                && process::is_alive(pid)
-            {
-                return Err(anyhow!("cannot reach {}: {error}", server.name));
-            }
-        }
-        Ok(())
+        self.sockets.listen(&sides.peers)
     }
 
     fn proof(&self) -> Result<Proof> {
@@ -172,12 +129,6 @@ impl Held for Api {
     }
 }
 
-impl Drop for Api {
-    fn drop(&mut self) {
-        self.sockets.values().for_each(|path| drop(std::fs::remove_file(path)));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -199,7 +150,7 @@ mod tests {
         for (kind, words, stage, expected) in cases {
             let [user, verb, resource] = words.split(' ').map(str::to_owned).collect::<Vec<_>>().try_into().unwrap();
             assert_eq!(
-                applies(kind, &fault, &Request { user, verb, resource, name: String::new() }, stage),
+                applies(kind, &fault, &Request { user, verb, resource, ..Request::default() }, stage),
                 expected,
                 "{kind:?} {words}"
             );

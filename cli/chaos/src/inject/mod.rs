@@ -3,6 +3,7 @@
 //! Every change to the machine is a value that undoes it when dropped.
 
 mod api;
+mod api_sockets;
 mod client;
 mod clock;
 mod delay;
@@ -21,6 +22,7 @@ mod network;
 mod pause;
 mod probes;
 mod process;
+mod relay;
 mod requests;
 mod stress;
 
@@ -117,6 +119,7 @@ struct Injector {
     /// As the tool has last named them.
     sides: Arc<Mutex<Sides>>,
     is_prolonged: Arc<AtomicBool>,
+    pending: Arc<relay::Pending>,
     terminate: SignalFd,
     started: Instant,
 }
@@ -218,6 +221,7 @@ impl Injector {
             (Action::Fault(Kind::Stress), Details::Stress(amounts)) => self.hold(stress::Stressed::new(&order, *amounts)?),
             (Action::Fault(Kind::Drain), _) => self.hold(drain::Draining::new(&order)?),
             (Action::Fault(kind), Details::Api(fault)) => self.hold(api::Api::new(&order, kind, fault, self.sides.clone())),
+            (Action::Probe, Details::Relay(user)) => self.hold(relay::Relay::new(&order, user, self.pending.clone())),
             (Action::Fault(Kind::DiskFull), _) => self.hold(failpoint::Switches::new(self, &DISK_FULL)?),
             (Action::Fault(Kind::SlowDisk), _) => self.hold(failpoint::Switches::new(self, &SLOW_DISK)?),
             (Action::Fault(Kind::ClockSkew), Details::PodClocks { whole_pods }) => {
@@ -296,17 +300,20 @@ pub fn inject(options: &Options) -> Result<()> {
     let updated = sides.clone();
     let is_prolonged = Arc::new(AtomicBool::new(false));
     let prolonged = is_prolonged.clone();
+    let pending = Arc::new(relay::Pending::default());
+    let asked = pending.clone();
     let input = std::thread::spawn(move || {
         let lines = std::io::stdin().lines().map_while(Result::ok);
         for update in lines.filter_map(|line| serde_json::from_str(&line).ok()) {
             match update {
                 Update::Sides(sides) => *updated.lock() = sides,
                 Update::Prolonged(value) => prolonged.store(value, Ordering::Relaxed),
+                Update::Answer(answer) => asked.answer(answer),
             }
         }
     });
     let mut injector =
-        Injector { input, is_terminated: false.into(), order, sides, is_prolonged, terminate, started: Instant::now() };
+        Injector { input, is_terminated: false.into(), order, sides, is_prolonged, pending, terminate, started: Instant::now() };
     match injector.run() {
         Err(error) if error.is::<Missing>() => reply(&Reply::Missed(format!("{error:#}")))?,
         Err(error) => reply(&Reply::Effect(error.into()))?,

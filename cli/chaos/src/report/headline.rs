@@ -25,7 +25,7 @@ pub fn subject(experiment: &Experiment) -> String {
     }
 }
 
-fn listed(names: &[&str]) -> String {
+pub fn listed(names: &[&str]) -> String {
     let more = names.len().saturating_sub(NAMED);
     names[..names.len() - more].join(", ") + &if more > 0 { format!(" and {more} more") } else { String::new() }
 }
@@ -96,6 +96,9 @@ pub fn faults_not_tried(experiment: &Experiment, injections: &[Injection]) -> Ve
 impl Report {
     /// The sentence after the verdict.
     pub fn headline(&self) -> String {
+        if let Some(search) = &self.operator {
+            return search.headline.clone();
+        }
         let (count, subject) = (self.findings.len(), &self.subject);
         let Some((finding, problem)) = self.decisive() else {
             if !self.has_workload() {
@@ -149,7 +152,7 @@ impl Report {
             None => matches!(finding.promise.and_then(promise_name), None | Some("convergence" | "cleanup" | "exclusion")),
         };
         let missed = self.findings.iter().any(|finding| finding.verdict() != Verdict::Pass && is_timed(finding));
-        Some(self.load.as_str()).filter(|load| missed && !load.is_empty())
+        Some(self.load.as_str()).filter(|load| missed && !load.is_empty() && self.operator.is_none())
     }
 
     /// `at 5.9 s, during partition store1`

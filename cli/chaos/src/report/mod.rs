@@ -6,6 +6,7 @@ mod headline;
 pub mod history;
 mod html;
 pub mod junit;
+pub mod operator;
 mod pods;
 mod recovery;
 pub mod text;
@@ -31,6 +32,7 @@ use crate::nemesis::Injection;
 use crate::order::Effect;
 use crate::terminal::{progress, without_controls};
 use crate::workload::{MAX_OPERATIONS, Term};
+pub use headline::listed;
 use recovery::Recovery;
 
 /// Everything that a run has recorded.
@@ -75,13 +77,16 @@ pub struct Report {
     /// Those of the workload and of the user's pods.
     #[serde(skip)]
     pub namespaces: Vec<String>,
+    /// Of `chaos operator`, which has no single timeline.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operator: Option<operator::Search>,
     /// Files beside the page.
     pub files: Vec<String>,
     #[serde(skip)]
     pub record: Record,
 }
 
-fn condition(check: &str, cases: usize, undecided: Option<String>) -> Finding {
+pub fn condition(check: &str, cases: usize, undecided: Option<String>) -> Finding {
     Finding { promise: None, check: check.to_owned(), cases, problem: undecided.map(Problem::Undecided) }
 }
 
@@ -115,6 +120,7 @@ impl Report {
             environment: Vec::new(),
             problems: Vec::new(),
             namespaces: Vec::new(),
+            operator: None,
             files: Vec::new(),
             record: Record::default(),
         }
@@ -234,7 +240,7 @@ impl Report {
                 data.push((format!("check{number}-history.json"), export::porcupine(history.for_porcupine())));
             }
         }
-        if self.has_workload() || self.application.is_empty() {
+        if self.has_workload() || (self.application.is_empty() && self.operator.is_none()) {
             let operations = self.record.history.iter().map(Into::into).collect();
             data.push(("history.edn".to_owned(), export::edn_of_run(operations, 0, &faults)));
             data.push(("history.json".to_owned(), export::porcupine(&self.record.history)));
@@ -257,7 +263,11 @@ impl Report {
         let load = injections().filter_map(|injection| injection.load).chain(now).reduce(f64::max);
         let load = load.map_or_else(|| "unknown".to_owned(), |load| format!("up to {load:.1}"));
         let late = seconds(injections().map(|injection| injection.late).max().unwrap_or(0));
-        let load = format!("the machine's load was {load} on {cpus} CPUs, and faults began up to {late} late");
+        let mut load = format!("the machine's load was {load} on {cpus} CPUs");
+        // An operator's faults have no times.
+        if self.operator.is_none() {
+            load += &format!(", and faults began up to {late} late");
+        }
         let (docker, system) = (text(&engine.server_version), text(&engine.operating_system));
         let environment = vec![
             ("Started", clock.wall.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()),

@@ -40,6 +40,9 @@ pub fn render(report: &Report) -> Text {
     text.append(prose(&advice(report)));
     text.paragraph(Line::from(format!("took:   {:.0} s", report.seconds)));
     text.push(Line::from("repeat: ").hang().with(Style::Command, &report.command));
+    if let Some(command) = report.operator.as_ref().and_then(|search| search.resume.as_ref()) {
+        text.push(Line::from("resume: ").hang().with(Style::Command, command));
+    }
     text
 }
 
@@ -56,7 +59,7 @@ fn counterexamples(report: &Report) -> String {
     for (finding, example) in report.counterexamples() {
         let is_decisive = report.decisive().is_some_and(|(decisive, _)| std::ptr::eq(decisive, finding));
         // The headline has the reason of an application's check.
-        if !is_decisive || report.observed(finding).is_none() {
+        if !is_decisive || (report.observed(finding).is_none() && report.operator.is_none()) {
             out += &format!("  {}: {}\n", finding.check, example.reason);
         }
         let line = |fault: &Injection| {

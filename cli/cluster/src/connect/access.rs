@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::TcpStream;
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use tonic::transport;
 use crate::connect::tunnel::Tunnel;
 use crate::containers::{present, spec};
 use crate::definition::layout::Layout;
-use crate::disk::pki;
+use crate::disk::{kubeconfig, pki};
 use crate::docker::endpoint::{Address, Endpoint};
 use crate::docker::engine::Engine;
 use crate::plan::Stores;
@@ -94,6 +95,13 @@ impl Access {
     /// The port on loopback that leads to a published one.
     pub fn port(&self, published: u16) -> u16 {
         self.tunnel.as_ref().and_then(|tunnel| tunnel.listen(published, 0).ok()).unwrap_or(published)
+    }
+
+    /// Writes a kubeconfig for a client on this machine. If there is a tunnel, it works for as long as `self` lives.
+    pub fn write_kubeconfig(&self, path: &Path, layout: Layout) -> Result<()> {
+        // Among machines there is no tunnel.
+        let api_port = if layout.machine.is_some() { layout.api_port } else { self.port(layout.context_port()) };
+        kubeconfig::write_to(path, &Layout { api_port, apiservers: 1, api_address: None, ..layout }, &self.files)
     }
 
     /// The API server with this published port.

@@ -1,0 +1,131 @@
+//! The runs of a search: each write of the clean runs with each fault, the likeliest first. Pure.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+use balsa_process::api_fault::Action;
+use clap::ValueEnum as _;
+
+use super::names::Names;
+use super::oracle::Baseline;
+use super::record::Change;
+use crate::fault::Kind;
+use crate::values::word;
+
+pub const FAULTS: [Kind; 4] = [Kind::KillAfterWrite, Kind::StaleWatch, Kind::LostAnswer, Kind::ApiError];
+
+/// A write, named so that another run can find it again although the order of writes varies.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WriteName {
+    pub verb: String,
+    pub object: String,
+    /// From 1, among the writes with this verb and object.
+    pub occurrence: usize,
+}
+
+impl WriteName {
+    pub fn of_all(writes: &[Change], names: &Names) -> Vec<Self> {
+        let mut counter = Counter::default();
+        writes.iter().map(|change| counter.add(change, names)).collect()
+    }
+}
+
+impl fmt::Display for WriteName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.verb, self.object)?;
+        if self.occurrence > 1 { write!(f, " #{}", self.occurrence) } else { Ok(()) }
+    }
+}
+
+/// Names the writes of a run as they come.
+#[derive(Default)]
+pub struct Counter(BTreeMap<(String, String), usize>);
+
+impl Counter {
+    /// The name that a write gets if it is stored.
+    pub fn peek(&self, change: &Change, names: &Names) -> WriteName {
+        let key = (change.verb(), names.of(&change.object));
+        let occurrence = self.0.get(&key).unwrap_or(&0) + 1;
+        WriteName { verb: key.0, object: key.1, occurrence }
+    }
+
+    pub fn add(&mut self, change: &Change, names: &Names) -> WriteName {
+        let name = self.peek(change, names);
+        self.0.insert((name.verb.clone(), name.object.clone()), name.occurrence);
+        name
+    }
+}
+
+/// One fault at one write. As text: `lost-answer:create:secrets/default/db:1`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Trial {
+    pub fault: Kind,
+    pub write: WriteName,
+}
+
+impl fmt::Display for Trial {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let WriteName { verb, object, occurrence } = &self.write;
+        write!(f, "{}:{verb}:{object}:{occurrence}", word(&self.fault))
+    }
+}
+
+impl FromStr for Trial {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parse = || {
+            let (fault, rest) = text.split_once(':')?;
+            let (verb, rest) = rest.split_once(':')?;
+            let (object, occurrence) = rest.rsplit_once(':')?;
+            let fault = Kind::from_str(fault, false).ok().filter(|fault| FAULTS.contains(fault))?;
+            let write = WriteName { verb: verb.to_owned(), object: object.to_owned(), occurrence: occurrence.parse().ok()? };
+            Some(Self { fault, write })
+        };
+        parse().ok_or_else(|| format!("{text:?} is not the name of a run, like lost-answer:create:secrets/default/db:1"))
+    }
+}
+
+/// From 0 for the faults that find most bugs: those that leave a creation unrecorded or unseen.
+fn rank(fault: Kind, change: &Change, before: Option<&Change>, is_last: bool, has_varying_name: bool) -> usize {
+    let is_create = change.action == Action::Create;
+    let follows_effect = change.action == Action::Update && before.is_some_and(|before| before.action != Action::Update);
+    match fault {
+        Kind::KillAfterWrite if is_last => 3,
+        Kind::KillAfterWrite if is_create => 0,
+        Kind::KillAfterWrite => 1,
+        Kind::StaleWatch | Kind::LostAnswer if is_create && has_varying_name => 0,
+        Kind::StaleWatch | Kind::ApiError if follows_effect => 1,
+        Kind::StaleWatch => 2,
+        Kind::LostAnswer | Kind::ApiError if is_create => 2,
+        _ => 3,
+    }
+}
+
+/// All runs with one of these faults. Only a watch can lag, so the writes of other resources get no `stale-watch`.
+pub fn trials(baseline: &Baseline, faults: &[Kind]) -> Vec<Trial> {
+    let clean = baseline.clean_runs();
+    let named = Vec::from_iter(clean.iter().map(|run| WriteName::of_all(&run.writes, &baseline.names)));
+    let mut ranked = Vec::new();
+    let mut similar: BTreeMap<(String, String, String), usize> = BTreeMap::new();
+    for (number, run) in clean.iter().enumerate() {
+        for (index, (change, write)) in run.writes.iter().zip(&named[number]).enumerate() {
+            if named[..number].iter().any(|earlier| earlier.contains(write)) {
+                continue;
+            }
+            let is_rare = named.iter().any(|other| !other.contains(write));
+            let before = run.writes[..index].last();
+            let is_watched = run.watched.contains(&change.object.resource.plural);
+            for fault in FAULTS.into_iter().filter(|fault| faults.contains(fault) && (is_watched || *fault != Kind::StaleWatch)) {
+                // Writes with the same verb and resource often come from the same line of code.
+                let earlier = similar.entry((word(&fault), write.verb.clone(), change.object.resource.name())).or_default();
+                let rank = rank(fault, change, before, index + 1 == run.writes.len(), write.object.contains('*')) + *earlier;
+                *earlier += 1;
+                ranked.push(((is_rare, rank), Trial { fault, write: write.clone() }));
+            }
+        }
+    }
+    ranked.sort_by_key(|(order, _)| *order);
+    ranked.into_iter().map(|(_, trial)| trial).collect()
+}
