@@ -2,13 +2,14 @@
 //! and all of them in `tests/peers/envtest.py`.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use balsa_process::identity::Actor;
 use balsa_process::pki::{Authority, signing_key_pem};
-use balsa_tests::{Background, Cluster, program, repository, run, wait_for};
+use balsa_tests::{Background, Cluster, Said, program, repository, run, wait_for};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -30,8 +31,12 @@ fn assets(folder: &Path, flags: &[&str]) -> PathBuf {
 }
 
 impl Environment {
-    /// As in envtest, server and clients have different CAs.
     fn start(flags: &[&str]) -> Self {
+        Self::with_variables(flags, &[])
+    }
+
+    /// As in envtest, server and clients have different CAs.
+    fn with_variables(flags: &[&str], variables: &[(&str, &str)]) -> Self {
         let folder = tempfile::Builder::new().prefix("it's here ").tempdir().expect("a folder");
         let (state, at) = (folder.path().to_owned(), |name: &str| folder.path().join(name).display().to_string());
         let issue = |name: &str| {
@@ -51,7 +56,7 @@ impl Environment {
         api.args(["--allow-privileged=true", "--authorization-mode=RBAC", "--disable-admission-plugins=ServiceAccount"]);
         api.args(["--service-cluster-ip-range=10.0.0.0/24", &format!("--etcd-servers={url}"), &format!("--secure-port={port}")]);
         api.args(["--cert-dir", &at("apiserver"), "--service-account-signing-key-file", &at("sa.key")]);
-        api.arg("--client-ca-file").arg(&admin.ca);
+        api.arg("--client-ca-file").arg(&admin.ca).envs(variables.iter().copied());
         let _processes = [&mut api, &mut store].map(|command| Background::start(command.env("RUST_LOG", "error")));
         let kubeconfig = json!({"current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}],
             "clusters": [{"name": "c", "cluster": {"server": format!("https://127.0.0.1:{port}"), "certificate-authority": server.ca}}],
@@ -103,6 +108,47 @@ fn dependents_and_namespaces_are_deleted_on_request() {
     assert_eq!(environment.kubectl("get replicasets,secrets -o name").trim(), "secret/s");
     environment.kubectl("delete deployment owner");
     environment.wait("get secrets -o name", "");
+}
+
+#[balsa_tests::mark(no_cluster)]
+#[test]
+fn a_variable_makes_watches_lag_and_leaves_reads_and_writes_alone() {
+    let environment = Environment::with_variables(&[], &[("BALSA_ENVTEST_WATCH_LAG", "3s")]);
+    environment.kubectl("create configmap first");
+    let mut command = environment.cluster.kubectl_command(&["get", "configmaps", "--watch", "-o", "name"]);
+    let mut watch = Background(command.stdout(Stdio::piped()).spawn().expect("kubectl"));
+    let mut events = BufReader::new(watch.0.stdout.take().expect("piped")).lines().map_while(Result::ok);
+    assert!(events.any(|line| line == "configmap/first"));
+    let began = Instant::now();
+    environment.kubectl("create configmap second");
+    assert_eq!(conditional_patch(&environment, "second").err, "");
+    assert!(events.any(|line| line == "configmap/second"));
+    assert!(began.elapsed() >= Duration::from_secs(3));
+}
+
+/// Changes a ConfigMap with its present resourceVersion as the condition.
+fn conditional_patch(environment: &Environment, name: &str) -> Said {
+    let patch = json!({"metadata": {"resourceVersion": version(environment, name)}, "data": {"a": "conditional"}});
+    environment.cluster.kubectl(&["patch", "configmap", name, "--type=merge", "-p", &patch.to_string()])
+}
+
+fn version(environment: &Environment, name: &str) -> String {
+    environment.kubectl(&format!("get configmap {name} -o jsonpath={{.metadata.resourceVersion}}"))
+}
+
+#[balsa_tests::mark(no_cluster)]
+#[test]
+fn a_variable_gives_conflicts_only_to_writes_that_can_have_one() {
+    let environment = Environment::with_variables(&[], &[("BALSA_ENVTEST_CONFLICTS", "100%")]);
+    environment.kubectl("create configmap one");
+    environment.kubectl(r#"patch configmap one --type=merge -p {"data":{"a":"plain"}}"#);
+    let before = version(&environment, "one");
+    let refused = conditional_patch(&environment, "one");
+    assert!(refused.err.contains("(Conflict)"), "{}", refused.err);
+    assert_ne!(version(&environment, "one"), before);
+    assert_eq!(environment.kubectl("get configmap one -o jsonpath={.data.a}"), "plain");
+    let wrong = run(program().arg("envtest").env("BALSA_ENVTEST_CONFLICTS", "often"));
+    assert!(!wrong.success && wrong.err.contains("BALSA_ENVTEST_CONFLICTS"), "{}", wrong.err);
 }
 
 const ORDINARY: &str = "

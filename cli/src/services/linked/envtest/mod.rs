@@ -1,5 +1,6 @@
 //! `envtest`: Balsa's store and API server under the names that controller-runtime's envtest starts (docs/guides/ENVTEST.md).
 
+mod faults;
 mod flags;
 
 use std::fs::{self, Permissions};
@@ -66,6 +67,8 @@ pub fn envtest(options: &Options) -> Result<()> {
 
 /// Each program and choice of flags has a folder of its own, so that test runs with others can go on beside it.
 fn install(options: &Options) -> Result<PathBuf> {
+    // envtest would hide the API server's message.
+    faults::of_environment()?;
     let program = std::env::current_exe().context("cannot find this program's file")?;
     let collects = if options.garbage_collection { " --garbage-collection" } else { "" };
     let command = format!("{} envtest --nodes {}{collects}", shell_word(&program.to_string_lossy()), options.nodes);
@@ -117,7 +120,7 @@ fn apiserver(options: &Options, flags::ApiServer { mut flags, cert_dir, tls, wit
     }
     let [grpc] = free_ports()?;
     flags.extend([format!("--listen-grpc=127.0.0.1:{grpc}"), format!("--addons={}", options.nodes > 0)]);
-    let config: balsa_apiserver::Config = parse(flags)?;
+    let config = balsa_apiserver::Config { standing_faults: faults::of_environment()?, ..parse(flags)? };
     // envtest removes that folder, also after it has killed this process.
     let state = balsa_cluster::support::files::temporary_folder(&cert_dir, ".tmp")
         .with_context(|| format!("cannot write in --cert-dir={}", cert_dir.display()))?;
