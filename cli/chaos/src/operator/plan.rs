@@ -87,18 +87,20 @@ impl FromStr for Trial {
     }
 }
 
-/// From 0 for the faults that find most bugs: those that leave a creation unrecorded or unseen.
-fn rank(fault: Kind, change: &Change, before: Option<&Change>, is_last: bool, has_varying_name: bool) -> usize {
+/// From 0 for the faults that find most bugs: those that part a creation or deletion from the update that records it.
+fn rank(fault: Kind, writes: &[Change], index: usize, has_varying_name: bool) -> usize {
+    let is_update = |change: &Change| change.action == Action::Update;
+    let change = &writes[index];
     let is_create = change.action == Action::Create;
-    let follows_effect = change.action == Action::Update && before.is_some_and(|before| before.action != Action::Update);
-    match fault {
-        Kind::KillAfterWrite if is_last => 3,
-        Kind::KillAfterWrite if is_create => 0,
-        Kind::KillAfterWrite => 1,
-        Kind::StaleWatch | Kind::LostAnswer if is_create && has_varying_name => 0,
-        Kind::StaleWatch | Kind::ApiError if follows_effect => 1,
-        Kind::StaleWatch => 2,
-        Kind::LostAnswer | Kind::ApiError if is_create => 2,
+    let differs_from_last = writes[..index].last().is_some_and(|before| is_update(before) != is_update(change));
+    match (fault, writes.get(index + 1)) {
+        (Kind::KillAfterWrite, None) => 3,
+        (Kind::KillAfterWrite, Some(next)) if is_update(change) && is_update(next) => 2,
+        (Kind::KillAfterWrite, _) => 0,
+        (Kind::StaleWatch | Kind::LostAnswer, _) if is_create && has_varying_name => 0,
+        (Kind::StaleWatch | Kind::ApiError, _) if differs_from_last => 1,
+        (Kind::StaleWatch, _) => 2,
+        _ if is_create => 2,
         _ => 3,
     }
 }
@@ -108,19 +110,18 @@ pub fn trials(baseline: &Baseline, faults: &[Kind]) -> Vec<Trial> {
     let clean = baseline.clean_runs();
     let named = Vec::from_iter(clean.iter().map(|run| WriteName::of_all(&run.writes, &baseline.names)));
     let mut ranked = Vec::new();
-    let mut similar: BTreeMap<(String, String, String), usize> = BTreeMap::new();
+    let mut similar: BTreeMap<_, usize> = BTreeMap::new();
     for (number, run) in clean.iter().enumerate() {
         for (index, (change, write)) in run.writes.iter().zip(&named[number]).enumerate() {
             if named[..number].iter().any(|earlier| earlier.contains(write)) {
                 continue;
             }
             let is_rare = named.iter().any(|other| !other.contains(write));
-            let before = run.writes[..index].last();
             let is_watched = run.watched.contains(&change.object.resource.plural);
             for fault in FAULTS.into_iter().filter(|fault| faults.contains(fault) && (is_watched || *fault != Kind::StaleWatch)) {
-                // Writes with the same verb and resource often come from the same line of code.
-                let earlier = similar.entry((word(&fault), write.verb.clone(), change.object.resource.name())).or_default();
-                let rank = rank(fault, change, before, index + 1 == run.writes.len(), write.object.contains('*')) + *earlier;
+                // Writes with the same verb, resource and fields often come from the same line of code.
+                let earlier = similar.entry((word(&fault), &write.verb, &change.object.resource, &change.fields)).or_default();
+                let rank = rank(fault, &run.writes, index, write.object.contains('*')) + *earlier;
                 *earlier += 1;
                 ranked.push(((is_rare, rank), Trial { fault, write: write.clone() }));
             }

@@ -4,10 +4,11 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::LazyLock;
 
 use balsa_api::cursor::list;
-use jiff::Timestamp;
 use k8s_openapi::ByteString;
+use regex::Regex;
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -18,6 +19,17 @@ pub const TIME: &str = "a time";
 const ADDRESS: &str = "an address";
 const NODE: &str = "a node";
 const TOKEN_VOLUME: &str = "kube-api-access-";
+
+/// A whole text that is a time, as RFC 3339, Go, Python, HTTP or `date` write it.
+static IS_TIME: LazyLock<Regex> = LazyLock::new(|| {
+    let date = "[0-9]{4}-[0-9]{2}-[0-9]{2}[T ]|[A-Z][a-z]{2},? [ 0-9A-Za-z]{5,11} ";
+    Regex::new(&format!("^({date})[0-9]{{2}}:[0-9]{{2}}:[0-9]{{2}}[-+=.: 0-9A-Zm]*$")).expect("a pattern")
+});
+/// A time of day, a date or a Unix time anywhere in a text.
+static HAS_TIME: LazyLock<Regex> = LazyLock::new(|| {
+    let forms = "[0-9]{2}:[0-9]{2}|20[0-9]{2}-?[01][0-9]-?[0-3][0-9]|(^|[^0-9A-Za-z])[12][0-9]{9}([0-9]{3})*($|[^0-9A-Za-z])";
+    Regex::new(forms).expect("a pattern")
+});
 
 /// They count writes or tell what happened on the way, or the cluster draws them.
 const NEVER_COMPARED: [&str; 9] = [
@@ -58,6 +70,11 @@ pub struct Reader<'a> {
 /// Whether it only waits for its containers to exit.
 pub fn is_as_good_as_gone(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null() && list(object, "metadata.finalizers").is_empty()
+}
+
+/// Whether two fields with this text are likely to be copies. Short texts, and those made in the same second, are equal by chance.
+pub fn is_distinctive(text: &str) -> bool {
+    text.len() >= 6 && !HAS_TIME.is_match(text)
 }
 
 impl Reader<'_> {
@@ -121,7 +138,7 @@ impl Reader<'_> {
     }
 
     fn placeholder(&self, text: &str) -> Option<&'static str> {
-        if text.parse::<Timestamp>().is_ok() {
+        if IS_TIME.is_match(text) {
             Some(TIME)
         } else if text.parse::<IpAddr>().is_ok() {
             Some(ADDRESS)
@@ -155,4 +172,29 @@ pub fn is_confidential(resource: &Resource, path: &str) -> bool {
 
 fn is_secret(resource: &Resource, path: &str) -> bool {
     resource.name() == "secrets" && is_within(path, "data")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_recognised_in_the_usual_forms() {
+        let times = [
+            "2027-01-08T10:00:00Z",
+            "2027-01-08T10:00:00.123456",
+            "2027-01-08 10:00:00.123+01:00",
+            "2027-04-08 13:16:00 +0000 UTC",
+            "2027-04-08 13:16:00.5 +0000 UTC m=+0.01",
+            "Fri, 08 Jan 2027 10:00:00 GMT",
+            "Fri Jan  8 10:00:00 UTC 2027",
+        ];
+        for time in times {
+            assert!(IS_TIME.is_match(time) && !is_distinctive(time), "{time}");
+        }
+        for text in ["2027-01-08T10:00:00Z failed", "expires 1799409600", "1799409600123", "backup-20270108-1000", "short"] {
+            assert!(!IS_TIME.is_match(text) && !is_distinctive(text), "{text}");
+        }
+        assert!(["c0ffee12", "934712", "5b6f1c0e-7a31-4c55-9d7e-3f6a1b2c4d5e"].into_iter().all(is_distinctive));
+    }
 }

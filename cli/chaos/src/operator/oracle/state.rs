@@ -4,13 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use balsa_checks::counted;
 
-use super::fields::{Fields, Reader, TIME, Values, is_as_good_as_gone, is_confidential};
+use super::fields::{Fields, Reader, TIME, Values, is_as_good_as_gone, is_confidential, is_distinctive};
 use crate::operator::ignore::{Ignored, without_keys};
 use crate::operator::names::Names;
 use crate::operator::record::{Identity, Record, Resource};
 
-/// Shorter texts can be equal by chance.
-const SHORTEST_LINK: usize = 6;
 /// How much of a value a difference shows.
 const SHOWN_CHARACTERS: usize = 80;
 
@@ -188,8 +186,9 @@ impl Expected<'_> {
             for path in self.paths(name) {
                 let texts = self.clean.iter().map(|state| Some(&state.values(name, path)?.exact));
                 let Some(texts) = texts.collect::<Option<Vec<_>>>() else { continue };
-                let is_long = texts.iter().copied().flatten().all(|text| text.len() >= SHORTEST_LINK);
-                if is_long && common(texts.iter()).is_none() {
+                // In any run, since a random text may look like a time.
+                let is_copy = || texts.iter().copied().flatten().any(|text| is_distinctive(text));
+                if common(texts.iter()).is_none() && is_copy() {
                     links.entry(texts).or_default().push((name, path));
                 }
             }
