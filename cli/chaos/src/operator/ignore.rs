@@ -35,15 +35,16 @@ impl FromStr for Rule {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let plain = without_keys(text.trim());
-        let (resource, field) = match plain.split_once(':') {
+        // The key of a list item may have a colon too.
+        let (resource, field) = match text.trim().split_once(':').filter(|(resource, _)| !resource.contains('[')) {
             Some((resource, field)) => (Some(resource.to_ascii_lowercase()), field),
-            None => (None, plain.as_str()),
+            None => (None, text.trim()),
         };
         let field = field.trim_start_matches('.');
+        let plain = without_keys(field);
         match (resource, field) {
             (Some(resource), "*") if !resource.is_empty() => Ok(Self { resource: Some(resource), field: None }),
-            (resource, _) if !field.is_empty() && !field.contains('*') && resource.as_deref() != Some("") => {
+            (resource, _) if !plain.is_empty() && !plain.contains('*') && resource.as_deref() != Some("") => {
                 Ok(Self { resource, field: Some(field.to_owned()) })
             }
             _ => Err(format!("{text:?} is not like status.lastSeen, widgets:status.lastSeen or widgets:*")),
@@ -73,9 +74,11 @@ impl Ignored {
         self.0.iter().filter(move |rule| rule.resource.as_ref().is_none_or(|wanted| is_within(&name, wanted)))
     }
 
-    /// `path` has no keys of list items.
+    /// A rule without the key of a list item covers all items.
     pub fn has_field(&self, resource: &Resource, path: &str) -> bool {
-        self.rules(resource).any(|rule| rule.field.as_ref().is_none_or(|field| is_within(path, field)))
+        let plain = without_keys(path);
+        self.rules(resource)
+            .any(|rule| rule.field.as_ref().is_none_or(|field| is_within(path, field) || is_within(&plain, field)))
     }
 
     pub fn has_write(&self, change: &Change) -> bool {
@@ -98,7 +101,9 @@ mod tests {
             ("status.seen", "status.seen", true),
             (".status", "status.seen", true),
             ("status.see", "status.seen", false),
-            ("status.conditions[type=a:b].reason", "status.conditions.reason", true),
+            ("status.conditions.reason", "status.conditions[type=a].reason", true),
+            ("status.conditions[type=a:b]", "status.conditions[type=a:b].reason", true),
+            ("widgets:status.conditions[type=a]", "status.conditions[type=b].reason", false),
             ("widgets:status", "status.seen", true),
             ("Widgets.example.com:*", "spec", true),
             ("widget:*", "spec", false),

@@ -119,8 +119,9 @@ pub fn trials(baseline: &Baseline, faults: &[Kind]) -> Vec<Trial> {
             let is_rare = named.iter().any(|other| !other.contains(write));
             let is_watched = run.watched.contains(&change.object.resource.plural);
             for fault in FAULTS.into_iter().filter(|fault| faults.contains(fault) && (is_watched || *fault != Kind::StaleWatch)) {
-                // Writes with the same verb, resource and fields often come from the same line of code.
-                let earlier = similar.entry((word(&fault), &write.verb, &change.object.resource, &change.fields)).or_default();
+                // Writes that differ only in a number often come from the same line of code.
+                let object = write.object.replace(|letter: char| letter.is_ascii_digit(), "");
+                let earlier = similar.entry((word(&fault), &write.verb, object, &change.fields)).or_default();
                 let rank = rank(fault, &run.writes, index, write.object.contains('*')) + *earlier;
                 *earlier += 1;
                 ranked.push(((is_rare, rank), Trial { fault, write: write.clone() }));

@@ -91,9 +91,8 @@ impl Reader<'_> {
     }
 
     fn is_compared(&self, path: &str) -> bool {
-        let path = without_keys(path);
-        let is_left_out = NEVER_COMPARED.contains(&path.as_str()) || (path == "status" && !self.has_own_status);
-        !is_left_out && !self.ignored.has_field(self.resource, &path)
+        let is_left_out = NEVER_COMPARED.contains(&without_keys(path).as_str()) || (path == "status" && !self.has_own_status);
+        !is_left_out && !self.ignored.has_field(self.resource, path)
     }
 
     fn add(&self, path: &str, value: &Value, generation: &Value, fields: &mut Fields) {
