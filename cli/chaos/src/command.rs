@@ -89,6 +89,8 @@ pub struct ChaosOptions {
     #[arg(long = "for", global = true, value_name = "DURATION", value_parser = any_duration)]
     duration: Option<Duration>,
     /// Only these kinds of fault [default: those for Balsa's processes, except engine-restart].
+    ///
+    /// An operator gets kill-after-write, stale-watch, lost-answer and api-error.
     #[arg(long, global = true, value_name = "FAULT", value_delimiter = ',')]
     only: Vec<Kind>,
     /// Only these targets: store:leader, node2, pod:NAMESPACE/POD, deployment/web, ….

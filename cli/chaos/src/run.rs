@@ -41,7 +41,7 @@ pub struct RunOptions {
     /// Seed of the faults and targets [default: random].
     #[arg(long, global = true)]
     pub seed: Option<u64>,
-    /// Leave the workload's namespace and keys until the next run.
+    /// Leave the test workload's namespace and keys, or the clone, until the next run.
     #[arg(long, global = true)]
     pub keep: bool,
     /// Write the reports and junit.xml to this folder.

@@ -220,10 +220,11 @@ fn an_interrupted_or_killed_search_leaves_no_fault_and_no_step() {
 #[test]
 fn wrong_flags_are_refused_before_a_cluster_is_needed() {
     let cases = [
-        ("deployment/a", "--filename"),
+        ("deployment/a", "name the steps"),
+        ("deployment/a -f -", "save it as a file"),
         ("deployment/a -f missing.yaml", "missing.yaml does not exist"),
         ("deployment/a -- ./missing.sh", "\"./missing.sh\" is not found"),
-        ("pod/a -- true", "is not deployment/NAME"),
+        ("daemonset/a -- true", "is not deployment/NAME or statefulset/NAME"),
         ("deployment/a --only pause -- true", "--only takes kill-after-write"),
         ("deployment/a --shrink -- true", "--shrink does not apply"),
         ("deployment/a --ignore status.* -- true", "is not like status.lastSeen"),

@@ -93,12 +93,15 @@ fn rank(fault: Kind, writes: &[Change], index: usize, has_varying_name: bool) ->
     let change = &writes[index];
     let is_create = change.action == Action::Create;
     let differs_from_last = writes[..index].last().is_some_and(|before| is_update(before) != is_update(change));
+    // No later write repairs what it misses.
+    let is_final = writes[index + 1..].iter().all(|later| later.object != change.object);
     match (fault, writes.get(index + 1)) {
         (Kind::KillAfterWrite, None) => 3,
         (Kind::KillAfterWrite, Some(next)) if is_update(change) && is_update(next) => 2,
         (Kind::KillAfterWrite, _) => 0,
         (Kind::StaleWatch | Kind::LostAnswer, _) if is_create && has_varying_name => 0,
         (Kind::StaleWatch | Kind::ApiError, _) if differs_from_last => 1,
+        (Kind::ApiError, _) if is_final && !is_create => 1,
         (Kind::StaleWatch, _) => 2,
         _ if is_create => 2,
         _ => 3,
@@ -112,19 +115,19 @@ pub fn trials(baseline: &Baseline, faults: &[Kind]) -> Vec<Trial> {
     let mut ranked = Vec::new();
     let mut similar: BTreeMap<_, usize> = BTreeMap::new();
     for (number, run) in clean.iter().enumerate() {
-        for (index, (change, write)) in run.writes.iter().zip(&named[number]).enumerate() {
+        for (index, (change, write)) in run.writes.iter().zip(&named[number]).enumerate().rev() {
             if named[..number].iter().any(|earlier| earlier.contains(write)) {
                 continue;
             }
             let is_rare = named.iter().any(|other| !other.contains(write));
             let is_watched = run.watched.contains(&change.object.resource.plural);
             for fault in FAULTS.into_iter().filter(|fault| faults.contains(fault) && (is_watched || *fault != Kind::StaleWatch)) {
-                // Writes that differ only in a number often come from the same line of code.
+                // Writes that differ only in a number often come from the same line of code. The last of them comes first.
                 let object = write.object.replace(|letter: char| letter.is_ascii_digit(), "");
-                let earlier = similar.entry((word(&fault), &write.verb, object, &change.fields)).or_default();
-                let rank = rank(fault, &run.writes, index, write.object.contains('*')) + *earlier;
-                *earlier += 1;
-                ranked.push(((is_rare, rank), Trial { fault, write: write.clone() }));
+                let repetitions = similar.entry((word(&fault), &write.verb, object, &change.fields)).or_default();
+                let rank = rank(fault, &run.writes, index, write.object.contains('*')) + *repetitions;
+                *repetitions += 1;
+                ranked.push(((is_rare, rank, index), Trial { fault, write: write.clone() }));
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use balsa_api::cidr::Cidr;
 use balsa_api::cursor::text;
 use balsa_api::meta::split_api_version;
 use balsa_checks::record::Micros;
@@ -120,9 +121,13 @@ pub struct Record {
     pub ended: Micros,
     /// Whether the operator was still writing when its time was over.
     pub is_writing: bool,
+    /// Whether it made requests for a while after its last write and its fault, as a poller does.
+    pub kept_polling: bool,
     /// At the end: all objects of the resources that the operator has written in this run or an earlier one.
     pub objects: Vec<(Resource, Vec<Value>)>,
     pub nodes: Vec<String>,
+    /// The ranges from which nodes, pods and Services get their addresses.
+    pub networks: Vec<Cidr>,
 }
 
 impl Record {

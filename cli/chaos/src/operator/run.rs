@@ -5,27 +5,32 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use balsa_api::cidr::{Cidr, Family};
 use balsa_api::cursor::list;
 use balsa_checks::record::{Micros, SECOND};
 use balsa_checks::seconds;
 use balsa_keys::{ROOT, resource_prefix, split_key};
 use balsa_process::api_fault::LOST;
 use balsa_rest::Tolerate as _;
+use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::api::networking::v1::ServiceCIDR;
 use serde_json::Value;
 use tokio::time::{sleep, sleep_until};
 
+use super::names::Names;
 use super::oracle::{Baseline, Judgement};
 use super::record::{FailedSteps, Record, Resource};
 use super::relay::Relay;
-use super::settings::{Settings, Step};
+use super::settings::{Files, Settings, Step};
 use super::steps::Commands;
 use super::store::Store;
 use super::trace::{Aim, Decision, Habits, MAX_WRITES, Trace};
 use super::workload::Operator;
 use crate::clock::Clock;
-use crate::cluster::{Cluster, Role, collection};
+use crate::cluster::{Cluster, collection};
 use crate::fault::Kind;
+use crate::values::shell_word;
 
 const TICK: Duration = Duration::from_millis(100);
 /// Between two looks at an end state that is still wrong.
@@ -79,7 +84,7 @@ pub struct Place<'a> {
     pub store: &'a Store,
     pub operator: &'a Operator,
     pub settings: &'a Settings,
-    pub files: &'a super::settings::Files,
+    pub files: &'a Files,
 }
 
 struct Run<'a> {
@@ -317,16 +322,16 @@ impl Run<'_> {
 
     fn never_settles(&self) -> anyhow::Error {
         let trace = self.trace.borrow();
-        let Some(last) = trace.record.all_writes().last() else { return anyhow::anyhow!("the operator does not settle") };
-        let object = super::names::Names::default().of(&last.object);
+        let Some(last) = trace.record.all_writes().last() else { return anyhow!("the operator does not settle") };
+        let object = Names::default().of(&last.object);
         let plural = &last.object.resource.plural;
         let extent = if trace.is_flooded() { format!("{MAX_WRITES} writes") } else { seconds(self.clock.now()) };
         let field = last.fields.iter().find(|field| !self.place.settings.ignored.has_field(&last.object.resource, field));
-        anyhow::anyhow!(
+        anyhow!(
             "the operator does not settle without a fault: after {extent}, it goes on with `{} {object}`. If that is a heartbeat, add \
              --ignore {}; if the work takes that long, raise --within",
             last.verb(),
-            crate::values::shell_word(&format!("{plural}:{}", field.map_or("*", String::as_str)))
+            shell_word(&format!("{plural}:{}", field.map_or("*", String::as_str)))
         )
     }
 
@@ -348,6 +353,9 @@ impl Run<'_> {
         if let Some(reason) = self.run_check().await? {
             bail!("without a fault, the check {reason}");
         }
+        // A few requests soon after the last write are only its echo.
+        record.kept_polling =
+            self.trace.borrow().last_request > record.last_write().max(record.steps_ended) + self.place.settings.settle / 2;
         record.ended = self.clock.now();
         Ok(record)
     }
@@ -376,6 +384,7 @@ impl Run<'_> {
             }
             let mut record = self.read_end_state().await?;
             record.is_writing = is_late && now.saturating_sub(record.last_write()) < quiet;
+            record.kept_polling = self.trace.borrow().last_request > record.last_write().max(hit_at.unwrap_or(0));
             if baseline.judge(&record) == Judgement::Sound {
                 record.failed_check = self.run_check().await?;
             }
@@ -408,7 +417,15 @@ impl Run<'_> {
             let found = found.tolerate(&[404]).with_context(|| format!("cannot list {}", resource.name()))?;
             record.objects.push((resource, list(&found.unwrap_or_default(), "items").to_vec()));
         }
-        record.nodes = clone.with_role(Role::Node).map(|node| node.name.clone()).collect();
+        let mut ranges =
+            Vec::from_iter(clone.list::<ServiceCIDR>("").await?.into_iter().flat_map(|own| own.spec?.cidrs).flatten());
+        for Node { metadata, spec, status, .. } in clone.list("").await? {
+            record.nodes.extend(metadata.name);
+            ranges.extend(spec.and_then(|spec| spec.pod_cidrs).into_iter().flatten());
+            let addresses = status.and_then(|status| status.addresses).into_iter().flatten().flat_map(|own| own.address.parse());
+            record.networks.extend(addresses.filter_map(|address| Cidr::new(address, Family::of(address).bits())));
+        }
+        record.networks.extend(ranges.iter().flat_map(|range| range.parse::<Cidr>()));
         record.ended = self.clock.now();
         Ok(record)
     }

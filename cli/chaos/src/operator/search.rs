@@ -197,7 +197,7 @@ impl Searcher<'_> {
         let left = match (minutes(needed), minutes(budget_left)) {
             _ if run.verdict == Some(Verdict::Fail) => String::new(),
             (needed, budget) if needed <= budget => format!("; {needed} min left"),
-            (needed, budget) => format!("; {budget} min left, and all would need {needed}"),
+            (needed, budget) => format!("; --for ends in {budget} min, and the remaining runs need {needed} min"),
         };
         let result = run.verdict.map_or_else(|| "not reached".to_owned(), |verdict| verdict.to_string());
         progress(format_args!("run {done} of {}: {result}: {}{left}", done + open, run.name));

@@ -24,10 +24,10 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 #[derive(Args, Debug, Clone)]
 pub struct OperatorOptions {
     /// The operator: deployment/NAME or statefulset/NAME.
-    #[arg(value_name = "OPERATOR")]
+    #[arg(value_name = "OPERATOR", value_parser = scalable_workload)]
     pub owner: Owner,
     /// Apply these manifests as the steps. With several, the operator comes to rest after each.
-    #[arg(short, long, value_name = "FILE", required_unless_present = "steps", conflicts_with = "steps")]
+    #[arg(short, long, value_name = "FILE", conflicts_with = "steps")]
     filename: Vec<PathBuf>,
     /// A shell command that has to succeed at the end of each run.
     #[arg(long, value_name = "COMMAND")]
@@ -53,6 +53,12 @@ pub struct OperatorOptions {
     /// The command that creates and changes the custom resources. It gets the clone's KUBECONFIG.
     #[arg(last = true, value_name = "STEPS")]
     steps: Vec<String>,
+}
+
+/// The operator is scaled to 0 between runs.
+fn scalable_workload(text: &str) -> Result<Owner, String> {
+    let owner = text.parse().ok().filter(|owner: &Owner| ["deployment", "statefulset"].contains(&owner.kind));
+    owner.ok_or_else(|| format!("{text:?} is not deployment/NAME or statefulset/NAME"))
 }
 
 pub struct Step {
@@ -118,9 +124,10 @@ impl Settings {
         let names = FAULTS.map(|fault| word(&fault)).join(", ");
         ensure!(only.iter().all(|fault| FAULTS.contains(fault)), "for an operator, --only takes {names}");
         ensure!(options.check.as_ref().is_none_or(|check| !check.trim().is_empty()), "--check is empty");
+        ensure!(!options.filename.is_empty() || !options.steps.is_empty(), "name the steps after `--`, or manifests with -f");
         let mut steps = Vec::new();
         for file in &options.filename {
-            ensure!(file.exists(), "{} does not exist", file.display());
+            ensure!(file.exists() || file == Path::new("-"), "{} does not exist", file.display());
             ensure!(file.is_file() || file.is_dir(), "{} cannot be read once for each run: save it as a file", file.display());
             let words = vec!["kubectl".to_owned(), "apply".to_owned(), format!("--filename={}", file.display())];
             steps.push(Step { words, is_apply: true });

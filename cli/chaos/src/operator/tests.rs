@@ -43,6 +43,7 @@ fn run(writes: &[&str], objects: &Value) -> Record {
         writes,
         watched: ["widgets".to_owned()].into(),
         nodes: vec!["node1".into(), "node2".into()],
+        networks: vec!["10.0.0.0/24".parse().unwrap()],
         ..Record::default()
     };
     for plural in ["widgets", "secrets", "configmaps", "jobs", "pods"] {
@@ -86,7 +87,7 @@ fn untidy(number: u32, change: &Value) -> Record {
             "address": if number < 2 { "10.0.0.1" } else { "10.0.0.2" }}},
         "secrets/shop": {"data": {"password": encoded, "user": "c2hvcA=="}},
         format!("configmaps/{config}"): {"data": {"password": password, format!("id-{number}"): "x"}},
-        format!("jobs/{job}"): {"spec": {"parallelism": 1}, "status": {"active": number.min(1)}},
+        format!("jobs/{job}"): {"spec": {"command": ["cp", "a", "b"]}, "status": {"active": number.min(1)}},
     });
     let writes = [
         "create secrets/shop",
@@ -107,6 +108,8 @@ fn what_varies_between_clean_runs_or_by_chance_is_no_difference() {
     let harmless = [
         json!({}),
         json!({"widgets/shop": {"status": {"lastRetry": "2027-01-08T10:00:00.123+00:00", "progress": {}, "error": ""}}}),
+        json!({"widgets/shop": {"status": {"errors": 0, "conditions": [{"type": "Degraded", "status": "False", "reason": "Ok"},
+            {"type": "Ready", "status": "True"}, {"type": "Synced", "lastTransitionTime": "2027-01-08T10:00:00Z"}]}}}),
         json!({"secrets/of-another": {}, "pods/leaving": {"metadata": {"deletionTimestamp": "2027-01-08T10:00:00Z"}}}),
     ];
     for change in harmless {
@@ -121,6 +124,13 @@ fn each_kind_of_wrong_end_state_is_named() {
     let baseline = untidy_baseline();
     let widget = |status: Value| json!({"widgets/shop": {"status": status}});
     let cases = [
+        (widget(json!({"address": "0.0.0.0"})), r#"status.address is "0.0.0.0", and a cluster address in the clean runs"#),
+        (widget(json!({"job": "run-other"})), r#"status.job is "run-other", which names no object that the operator wrote"#),
+        (
+            widget(json!({"conditions": [{"type": "Error", "status": "True", "reason": "Any"}]})),
+            "shop: status.conditions[type=Error] is there, which the clean runs do not have; widgets.example.com/ns/shop: status.conditions[type=Ready] is missing",
+        ),
+        (json!({"jobs/run-+bcdfj": {"spec": {"command": ["cp", "b", "a"]}}}), r#"spec.command[1] is "b", and "a""#),
         (json!({"secrets/shop": null}), "secrets/ns/shop is missing"),
         (json!({"jobs/run-+zzzzz": {}}), "there are 2 of jobs.batch/ns/run-*, and 1 in the clean runs"),
         (
@@ -171,10 +181,20 @@ fn surplus_writes_fail_although_the_end_state_is_right() {
     assert!(matches!(baseline.judge(&Record { is_writing: true, ..retried }), Judgement::Failed(Check::WritesStop, _)));
     assert!(matches!(baseline.judge(&Record { is_writing: true, ..with(&[]) }), Judgement::Undecided(_)));
     let hit = Some(Hit { change: with(&[]).writes.remove(0), code: None, ended: None, has_effect: true });
-    assert!(matches!(baseline.judge(&Record { hit, ended: 9 * SECOND, ..with(&[]) }), Judgement::Failed(Check::Restart, _)));
+    assert!(matches!(baseline.judge(&Record { hit, ended: 9 * SECOND, ..with(&[]) }), Judgement::Failed(Check::Recovery, _)));
     let leftover =
         run(&[&clean[..], &["create configmaps/c"]].concat(), &json!({"secrets/a": {}, "widgets/a": {}, "configmaps/c": {}}));
     assert_eq!(differences(&baseline, &leftover), "configmaps/ns/c is left, which the clean runs do not have");
+}
+
+#[test]
+fn only_an_operator_that_polls_has_to_go_on_with_its_requests() {
+    let silent = run(&["create secrets/a"], &json!({}));
+    let polling = Record { kept_polling: true, ..silent.clone() };
+    assert_eq!(learn([silent.clone(), polling.clone()]).judge(&silent), Judgement::Sound);
+    let baseline = learn([polling.clone(), polling.clone()]);
+    assert_eq!(baseline.judge(&polling), Judgement::Sound);
+    assert!(matches!(baseline.judge(&silent), Judgement::Failed(Check::Recovery, _)));
 }
 
 #[test]

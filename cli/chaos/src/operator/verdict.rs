@@ -123,18 +123,13 @@ impl Outcome<'_> {
 
     fn findings(&self) -> Vec<Finding> {
         let cases = self.decided();
-        let kills = self.progress.runs.iter().filter(|run| run.verdict.is_some());
-        let kills = kills.filter(|run| run.name.parse().is_ok_and(|trial: Trial| trial.fault == Kind::KillAfterWrite)).count();
         let mut findings = Vec::new();
-        for check in Check::ALL {
-            let cases = match check {
-                Check::Restart => kills,
-                Check::OwnCheck if self.settings.check.is_none() => 0,
-                _ => cases,
-            };
+        for check in
+            Check::ALL.into_iter().filter(|check| cases > 0 && (*check != Check::OwnCheck || self.settings.check.is_some()))
+        {
             let failure = self.progress.failures.iter().rfind(|failure| failure.check == check);
             let problem = failure.map(|failure| Problem::violated(&failure.reason, failure.operations.clone()));
-            findings.extend((cases > 0).then(|| Finding { problem, ..condition(check.title(), cases, None) }));
+            findings.push(Finding { problem, ..condition(check.title(), cases, None) });
         }
         findings.push(condition("each run was decided", self.progress.runs.len(), self.undecided()));
         findings
@@ -197,7 +192,9 @@ impl Outcome<'_> {
         if !baseline.leaves_objects() {
             gaps.push("the objects' contents, since the steps end with all of them deleted".to_owned());
         }
+        gaps.push("times, conditions' messages, the order of lists, and which node or cluster address a field has".to_owned());
         gaps.push("wrong states that are gone at the end of the steps".to_owned());
+        gaps.push("whether it serves further changes after the steps".to_owned());
         gaps.push(format!("writes after {} of rest", seconds(self.quiet)));
         gaps.push("two faults in one run".to_owned());
         gaps.push("effects outside the API, such as in a database".to_owned());

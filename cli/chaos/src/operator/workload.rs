@@ -78,7 +78,6 @@ async fn serves_webhooks(cluster: &Cluster, namespace: &str, template: &Value) -
 impl Operator {
     /// Only reads.
     pub async fn find(cluster: &Cluster, owner: &Owner, namespace: &str) -> Result<Self> {
-        ensure!(["deployment", "statefulset"].contains(&owner.kind), "the operator has to be a Deployment or a StatefulSet");
         let object = owner.get(cluster, namespace).await?;
         let template = object["spec"]["template"].clone();
         let service_account =

@@ -1,6 +1,7 @@
 //! An object as a list of fields that can be compared between runs. Pure.
 //!
-//! A list has no order: its items are told apart by their `type` or `name`, or else share one path. Empty values count as absent.
+//! Only a command's words have an order. The items of other lists are told apart by their `type` or `name`, or else share one path.
+//! Empty values count as absent.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,10 +14,10 @@ use serde::Deserialize as _;
 use serde_json::Value;
 
 use crate::operator::ignore::{Ignored, is_within, without_keys};
-use crate::operator::record::Resource;
+use crate::operator::record::{Record, Resource};
 
 pub const TIME: &str = "a time";
-const ADDRESS: &str = "an address";
+const ADDRESS: &str = "a cluster address";
 const NODE: &str = "a node";
 const TOKEN_VOLUME: &str = "kube-api-access-";
 
@@ -49,7 +50,7 @@ const NEVER_COMPARED: [&str; 9] = [
 pub struct Values {
     /// Without times, addresses and names that vary.
     pub stable: Vec<String>,
-    /// The real texts, without times, addresses and nodes, which can be equal by chance.
+    /// The real texts, without times, cluster addresses and nodes.
     pub exact: Vec<String>,
 }
 
@@ -64,7 +65,7 @@ pub struct Reader<'a> {
     pub has_own_status: bool,
     /// Real names, each with its pattern.
     pub varying_names: &'a [(String, String)],
-    pub nodes: &'a [String],
+    pub record: &'a Record,
 }
 
 /// Whether it only waits for its containers to exit.
@@ -109,8 +110,10 @@ impl Reader<'_> {
                 }
             }
             Value::Array(items) => {
-                for item in items {
-                    self.add(&format!("{path}[{}]", self.key_of(item)), item, generation, fields);
+                let is_ordered = path.ends_with(".command") || path.ends_with(".args");
+                for (index, item) in items.iter().enumerate() {
+                    let key = if is_ordered { index.to_string() } else { self.key_of(item) };
+                    self.add(&format!("{path}[{key}]"), item, generation, fields);
                 }
             }
             Value::String(text) if text.is_empty() => {}
@@ -139,9 +142,10 @@ impl Reader<'_> {
     fn placeholder(&self, text: &str) -> Option<&'static str> {
         if IS_TIME.is_match(text) {
             Some(TIME)
-        } else if text.parse::<IpAddr>().is_ok() {
+        } else if text.parse::<IpAddr>().is_ok_and(|address| self.record.networks.iter().any(|network| network.contains(address)))
+        {
             Some(ADDRESS)
-        } else if self.nodes.iter().any(|node| node == text) {
+        } else if self.record.nodes.iter().any(|node| node == text) {
             Some(NODE)
         } else {
             None

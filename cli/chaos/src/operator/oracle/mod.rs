@@ -26,7 +26,7 @@ pub enum Check {
     Creations,
     Deletions,
     WritesStop,
-    Restart,
+    Recovery,
     Steps,
     EndState,
     OwnCheck,
@@ -34,14 +34,14 @@ pub enum Check {
 
 impl Check {
     pub const ALL: [Self; 7] =
-        [Self::Creations, Self::Deletions, Self::WritesStop, Self::Restart, Self::Steps, Self::EndState, Self::OwnCheck];
+        [Self::Creations, Self::Deletions, Self::WritesStop, Self::Recovery, Self::Steps, Self::EndState, Self::OwnCheck];
 
     pub fn title(self) -> &'static str {
         match self {
             Self::Creations => "no object is made more often than in the clean runs",
             Self::Deletions => "no object is deleted more often than in the clean runs",
             Self::WritesStop => "the writes stop",
-            Self::Restart => "the operator works again after a kill",
+            Self::Recovery => "the operator works again",
             Self::Steps => "the steps succeed",
             Self::EndState => "the end state is that of the clean runs",
             Self::OwnCheck => "your check succeeds",
@@ -184,7 +184,11 @@ impl Baseline {
         }
         if let Some(hit) = run.hit.as_ref().filter(|hit| hit.ended.is_none()) {
             let waited = seconds(run.ended - hit.change.at);
-            return Judgement::Failed(Check::Restart, vec![format!("the operator did not work again within {waited}")]);
+            return Judgement::Failed(Check::Recovery, vec![format!("the operator did not work again within {waited}")]);
+        }
+        if !run.kept_polling && self.clean.iter().all(|clean| clean.kept_polling) {
+            let text = "the operator made no further request, although it keeps polling in the clean runs";
+            return Judgement::Failed(Check::Recovery, vec![text.to_owned()]);
         }
         if let Some(failed) = &run.failed_steps {
             return self.judge_failed_steps(run, failed);

@@ -42,7 +42,7 @@ impl State {
         let varying_names = &names.varying(record);
         let group = |(name, subject): (&String, &Subject)| {
             let Subject { resource, has_own_status } = subject;
-            let reader = Reader { resource, ignored, has_own_status: *has_own_status, varying_names, nodes: &record.nodes };
+            let reader = Reader { resource, ignored, has_own_status: *has_own_status, varying_names, record };
             let objects = found.get(name).map_or(&[][..], Vec::as_slice);
             (name.clone(), Group { count: objects.len(), fields: reader.read(objects) })
         };
@@ -80,6 +80,12 @@ fn shown(values: &[String]) -> String {
 fn parent(path: &str) -> String {
     let path = without_keys(path);
     path.rsplit_once('.').map_or("", |(parent, _)| parent).to_owned()
+}
+
+/// The innermost item with a key that a field is in: `status.conditions[type=Ready]`.
+fn named_item(path: &str) -> Option<&str> {
+    let item = &path[..=path.rfind(']')?];
+    item.rsplit_once('[')?.1.contains('=').then_some(item)
 }
 
 /// The end states of the clean runs.
@@ -143,19 +149,29 @@ impl Expected<'_> {
     }
 
     fn field_differences(&self, name: &str, subject: &Subject, found: &State) -> Vec<String> {
-        let mut paths = self.paths(name);
-        paths.extend(found.0[name].fields.keys());
+        let expected_paths = self.paths(name);
+        let found_paths = BTreeSet::from_iter(found.0[name].fields.keys());
         let mut differences = Vec::new();
-        for path in paths {
+        for path in expected_paths.union(&found_paths) {
             let values = stable(found.values(name, path));
             let difference = match self.value(name, path) {
                 Some(expected) if expected == values => None,
-                Some([]) if self.tolerates_new_field(name, path, values) => None,
+                Some([]) if self.tolerates_new_field(name, path, found) => None,
                 Some(expected) => Some(describe(values, expected, is_confidential(&subject.resource, path))),
                 None => self.count_difference(name, path, values.len()),
             };
-            differences.extend(difference.map(|difference| format!("{name}: {path} {difference}")));
+            let Some(difference) = difference else { continue };
+            let lacks = |paths: &BTreeSet<&String>, item: &str| paths.iter().all(|path| !path.starts_with(item));
+            // One line stands for all fields of a list's item.
+            differences.push(match named_item(path) {
+                Some(item) if lacks(&found_paths, item) => format!("{name}: {item} is missing"),
+                Some(item) if lacks(&expected_paths, item) => {
+                    format!("{name}: {item} is there, which the clean runs do not have")
+                }
+                _ => format!("{name}: {path} {difference}"),
+            });
         }
+        differences.dedup();
         differences
     }
 
@@ -169,8 +185,18 @@ impl Expected<'_> {
         }
     }
 
-    /// The time of a retry may stay behind, and the keys of a map or a list may vary.
-    fn tolerates_new_field(&self, name: &str, path: &str, values: &[String]) -> bool {
+    /// A retry may leave its time, or a status that says that there is no error. And the keys of a map or a list may vary.
+    fn tolerates_new_field(&self, name: &str, path: &str, found: &State) -> bool {
+        let values = stable(found.values(name, path));
+        if path.starts_with("status.") && (values == ["0"] || values == ["false"]) {
+            return true;
+        }
+        if let Some(condition) = named_item(path).filter(|item| item.starts_with("status.conditions[")) {
+            let status = format!("{condition}.status");
+            if self.value(name, &status) == Some(&[]) && stable(found.values(name, &status)) == [r#""False""#] {
+                return true;
+            }
+        }
         if values.iter().all(|value| value == TIME) {
             return path != "metadata.deletionTimestamp";
         }
@@ -209,6 +235,13 @@ fn describe(values: &[String], expected: &[String], is_confidential: bool) -> St
         _ if is_confidential => "is not as in the clean runs".to_owned(),
         ([], _) => format!("is missing, and {} in the clean runs", shown(expected)),
         (_, []) => format!("is {}, and not set in the clean runs", shown(values)),
+        ([value], [pattern]) if pattern.contains('*') && !value.contains('*') => {
+            format!(
+                "is {}, which names no object that the operator wrote; the clean runs name {}",
+                shown(values),
+                shown(expected)
+            )
+        }
         _ => format!("is {}, and {} in the clean runs", shown(values), shown(expected)),
     }
 }
