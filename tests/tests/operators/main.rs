@@ -194,7 +194,7 @@ fn an_interrupted_or_killed_search_leaves_no_fault_and_no_step() {
     for signal in ["INT", "KILL"] {
         let mut command = cluster.balsa_command("chaos", &subject.words(&[], Some(&script)));
         let mut tool = Background(command.stdout(Stdio::piped()).spawn().expect("the tool"));
-        let read_pid = || std::fs::read_to_string(&pid_file).ok().filter(|pid| pid.ends_with('\n')).ok_or("no step".to_owned());
+        let read_pid = || std::fs::read_to_string(&pid_file).ok().filter(|pid| pid.ends_with('\n')).ok_or_else(String::new);
         let step = wait_for("the steps", Duration::from_secs(300), read_pid);
         assert_ne!(injectors(), "");
         assert!(run(Command::new("kill").args(["-s", signal, &tool.0.id().to_string()])).success);

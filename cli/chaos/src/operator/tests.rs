@@ -131,6 +131,10 @@ fn each_kind_of_wrong_end_state_is_named() {
             "shop: status.conditions[type=Error] is there, which the clean runs do not have; widgets.example.com/ns/shop: status.conditions[type=Ready] is missing",
         ),
         (json!({"jobs/run-+bcdfj": {"spec": {"command": ["cp", "b", "a"]}}}), r#"spec.command[1] is "b", and "a""#),
+        (
+            json!({"secrets/shop": null, "configmaps/shop-227-config": null}),
+            "secrets/ns/shop is missing; configmaps/ns/shop-*-config is",
+        ),
         (json!({"secrets/shop": null}), "secrets/ns/shop is missing"),
         (json!({"jobs/run-+zzzzz": {}}), "there are 2 of jobs.batch/ns/run-*, and 1 in the clean runs"),
         (

@@ -125,7 +125,7 @@ impl Outcome<'_> {
         let cases = self.decided();
         let mut findings = Vec::new();
         for check in
-            Check::ALL.into_iter().filter(|check| cases > 0 && (*check != Check::OwnCheck || self.settings.check.is_some()))
+            Check::ALL.into_iter().filter(|check| cases > 0 && (*check != Check::Custom || self.settings.check.is_some()))
         {
             let failure = self.progress.failures.iter().rfind(|failure| failure.check == check);
             let problem = failure.map(|failure| Problem::violated(&failure.reason, failure.operations.clone()));

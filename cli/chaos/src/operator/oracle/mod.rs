@@ -29,12 +29,12 @@ pub enum Check {
     Recovery,
     Steps,
     EndState,
-    OwnCheck,
+    Custom,
 }
 
 impl Check {
     pub const ALL: [Self; 7] =
-        [Self::Creations, Self::Deletions, Self::WritesStop, Self::Recovery, Self::Steps, Self::EndState, Self::OwnCheck];
+        [Self::Creations, Self::Deletions, Self::WritesStop, Self::Recovery, Self::Steps, Self::EndState, Self::Custom];
 
     pub fn title(self) -> &'static str {
         match self {
@@ -44,7 +44,7 @@ impl Check {
             Self::Recovery => "the operator works again",
             Self::Steps => "the steps succeed",
             Self::EndState => "the end state is that of the clean runs",
-            Self::OwnCheck => "your check succeeds",
+            Self::Custom => "your check succeeds",
         }
     }
 
@@ -134,7 +134,8 @@ impl Baseline {
             let is_listed = self.clean.iter().all(|clean| clean.objects.iter().any(|(listed, _)| listed == resource));
             // Without a list, the clean runs show only that they did not create it.
             if is_listed || change.action == Action::Create {
-                let subject = Subject { resource: resource.clone(), has_own_status: !resource.is_built_in() };
+                let subject =
+                    Subject { resource: resource.clone(), has_own_status: !resource.is_built_in(), position: scope.len() };
                 scope.entry(self.names.of(&change.object)).or_insert(subject).has_own_status |= change.subresource == "status";
             }
         }
@@ -202,7 +203,7 @@ impl Baseline {
             return Judgement::Undecided("the operator was still writing when its time was over".to_owned());
         }
         match &run.failed_check {
-            Some(reason) => Judgement::Failed(Check::OwnCheck, vec![format!("the check {reason}")]),
+            Some(reason) => Judgement::Failed(Check::Custom, vec![format!("the check {reason}")]),
             None => Judgement::Sound,
         }
     }

@@ -19,6 +19,8 @@ pub type Scope = BTreeMap<String, Subject>;
 pub struct Subject {
     pub resource: Resource,
     pub has_own_status: bool,
+    /// Its place in the order in which the operator first wrote the objects.
+    pub position: usize,
 }
 
 /// All objects with one stable name.
@@ -41,7 +43,7 @@ impl State {
         }
         let varying_names = &names.varying(record);
         let group = |(name, subject): (&String, &Subject)| {
-            let Subject { resource, has_own_status } = subject;
+            let Subject { resource, has_own_status, .. } = subject;
             let reader = Reader { resource, ignored, has_own_status: *has_own_status, varying_names, record };
             let objects = found.get(name).map_or(&[][..], Vec::as_slice);
             (name.clone(), Group { count: objects.len(), fields: reader.read(objects) })
@@ -125,11 +127,13 @@ impl Expected<'_> {
         found
     }
 
-    /// Missing and surplus objects come first.
+    /// Missing and surplus objects come first, and of those the earliest, which may have caused the others.
     pub fn differences(&self, found: &State) -> Vec<String> {
         let mut of_objects = Vec::new();
         let mut of_fields = Vec::new();
-        for (name, subject) in self.scope {
+        let mut subjects = Vec::from_iter(self.scope);
+        subjects.sort_by_key(|(_, subject)| subject.position);
+        for (name, subject) in subjects {
             match (found.0[name].count, self.count(name)) {
                 (count, Some(expected)) if count == expected => of_fields.extend(self.field_differences(name, subject, found)),
                 (0, Some(_)) => of_objects.push(format!("{name} is missing")),
