@@ -145,6 +145,11 @@ fn a_lost_answer_shows_an_object_that_is_made_anew() {
 }
 
 #[test]
+fn a_loop_is_found_although_it_changes_only_a_time() {
+    expect_bug("loops", "lost-answer", &["the writes do not stop: `update configmaps/loops/shop` came"]);
+}
+
+#[test]
 fn the_users_check_is_judged_on_new_clones_beside_another_pod() {
     let subject = Subject::widgets("checked", "none");
     subject

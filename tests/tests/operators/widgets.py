@@ -1,6 +1,6 @@
 """An operator with a cache and leader election. For a ConfigMap with the label `widget` it makes a Secret and a Pod.
 
-BUG plants one mistake. Each of the first four shows under one fault.
+BUG plants one mistake.
 """
 
 import json
@@ -10,6 +10,7 @@ import ssl
 import threading
 import time
 from collections.abc import Callable
+from datetime import UTC, datetime
 from pathlib import Path
 from queue import Queue
 from typing import Any
@@ -72,14 +73,17 @@ def create_pod(name: str) -> None:
         time.sleep(0.5)
 
 
-def reconcile(name: str, widget: Object) -> None:
+def reconcile(name: str, widget: Object, has_failed: bool) -> None:
     password = secrets.token_hex(8)
     is_new = tolerate(409, lambda: send("POST", "secrets", {"metadata": {"name": name}, "stringData": {"password": password}}))
     if BUG == "stops-halfway" and not is_new and not cache["pods"]:
         return
     create_pod(name)
     stored = json.load(send("GET", f"secrets/{name}"))["data"]["password"]
-    data = {"state": "ready", "copy": stored, "beat": str(time.time()) if BUG == "never-settles" else ""}
+    data = {"state": "ready", "copy": stored}
+    if BUG == "never-settles" or (BUG == "loops" and has_failed):
+        time.sleep(0.2)
+        data["beat"] = datetime.now(UTC).isoformat()
     if widget.get("data") != data:
         send("PUT", f"configmaps/{name}", widget | {"data": data})
 
@@ -91,12 +95,14 @@ def main() -> None:
         objects.update({item["metadata"]["name"]: item for item in listed["items"]})
         threading.Thread(target=follow, args=(resource, listed["metadata"]["resourceVersion"]), daemon=True).start()
     has_given_up = False
+    has_failed = False
     while True:
         try:
             for name, widget in list(cache["configmaps"].items()):
                 if not has_given_up:
-                    reconcile(name, widget)
+                    reconcile(name, widget, has_failed)
         except HTTPError as error:
+            has_failed |= error.code == 504
             has_given_up = BUG == "gives-up" and error.code == 409
             if BUG == "cleans-up" and error.code == 504:
                 tolerate(404, lambda: send("DELETE", "secrets/shop"))

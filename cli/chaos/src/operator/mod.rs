@@ -4,6 +4,7 @@
 //! (`plan.rs`, `search.rs`). During a run (`run.rs`) the API servers ask this process about every request of the operator's
 //! ServiceAccount (`relay.rs`, `trace.rs`). Each run starts from the same state, on a clone (`runner.rs`, `rollback.rs`).
 
+mod end_state;
 mod ignore;
 mod names;
 mod oracle;
@@ -20,6 +21,7 @@ mod steps;
 mod store;
 #[cfg(test)]
 mod tests;
+mod timing;
 mod trace;
 mod verdict;
 mod workload;

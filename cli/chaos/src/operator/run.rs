@@ -1,66 +1,38 @@
 //! One run: starts the operator, runs the steps, injects the fault, and waits until the end state can be judged.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use balsa_api::cidr::{Cidr, Family};
-use balsa_api::cursor::list;
+use anyhow::{Result, anyhow, bail, ensure};
 use balsa_checks::record::{Micros, SECOND};
 use balsa_checks::seconds;
 use balsa_keys::{ROOT, resource_prefix, split_key};
 use balsa_process::api_fault::LOST;
-use balsa_rest::Tolerate as _;
-use k8s_openapi::api::core::v1::Node;
-use k8s_openapi::api::networking::v1::ServiceCIDR;
-use serde_json::Value;
 use tokio::time::{sleep, sleep_until};
 
+use super::end_state;
 use super::names::Names;
 use super::oracle::{Baseline, Judgement};
-use super::record::{FailedSteps, Record, Resource};
+use super::record::{FailedSteps, Record};
 use super::relay::Relay;
 use super::settings::{Files, Settings, Step};
 use super::steps::Commands;
 use super::store::Store;
+use super::timing::{Known, Patience, RESYNC_AFTER, is_quiet};
 use super::trace::{Aim, Decision, Habits, MAX_WRITES, Trace};
 use super::workload::Operator;
 use crate::clock::Clock;
-use crate::cluster::{Cluster, collection};
+use crate::cluster::Cluster;
 use crate::fault::Kind;
 use crate::values::shell_word;
 
 const TICK: Duration = Duration::from_millis(100);
 /// Between two looks at an end state that is still wrong.
 const RECHECK: Duration = Duration::from_secs(1);
-/// A run with the expected end state is over after this long without a write, plus the operator's usual pause.
-const QUIET: Micros = 2 * SECOND;
 const START_LIMIT: Micros = 180 * SECOND;
-/// How long after the beginning of a lag the other objects get an event, and how many of them.
-const RESYNC_AFTER: Micros = SECOND;
+/// How many objects get an event during a lag.
 const RESYNC_OBJECTS: usize = 50;
-
-/// What the runs so far have shown.
-#[derive(Default)]
-pub struct Known {
-    pub habits: Habits,
-    /// Those that the operator has written.
-    pub resources: BTreeSet<Resource>,
-}
-
-impl Known {
-    /// How long a run with the expected end state is watched for further writes.
-    pub fn quiet(&self) -> Micros {
-        QUIET + self.habits.pause
-    }
-
-    /// A watch lags for long enough that the operator's next requeue falls into that time.
-    pub fn lag(&self) -> Micros {
-        self.quiet() + RESYNC_AFTER
-    }
-}
 
 #[derive(Clone, Copy)]
 pub enum Goal<'a> {
@@ -363,28 +335,20 @@ impl Run<'_> {
     /// A run that ends as the clean ones is over soon. One that does not gets the whole time for its recovery.
     async fn end_run_with_fault(&self, baseline: &Baseline) -> Result<Record> {
         let Settings { settle, within, .. } = *self.place.settings;
-        let usual = baseline.clean_runs().iter().map(|clean| clean.last_write().saturating_sub(clean.steps_ended)).max();
+        let patience = Patience { baseline, quiet: self.known.quiet(), settle, within };
         loop {
             let record = self.trace.borrow().record.clone();
             let now = self.clock.now();
-            let hit_at = record.hit.as_ref().map(|hit| hit.change.at);
-            // An operator that has done nothing since the fault may be about to retry.
-            let may_retry = hit_at.is_some_and(|at| self.trace.borrow().last_request <= at);
-            let needs_long_look = may_retry || record.failed_steps.is_some() || baseline.ends_with_surplus(&record);
-            let quiet = if needs_long_look { settle.max(self.known.quiet()) } else { self.known.quiet() };
-            // Steps that have failed may have used the time already.
-            let counts_from = match (hit_at, &record.failed_steps) {
-                (Some(at), Some(failed)) => at.max((failed.at + settle).saturating_sub(within)),
-                _ => hit_at.unwrap_or(0).max(record.steps_ended),
-            };
-            let is_late = now >= counts_from + within + usual.unwrap_or(0) || self.trace.borrow().is_flooded();
+            let quiet = patience.rest(&record, self.trace.borrow().last_request);
+            let is_late = now >= patience.deadline(&record) || self.trace.borrow().is_flooded();
             if !is_late && !is_quiet(&record, now, quiet) {
                 sleep(TICK).await;
                 continue;
             }
             let mut record = self.read_end_state().await?;
             record.is_writing = is_late && now.saturating_sub(record.last_write()) < quiet;
-            record.kept_polling = self.trace.borrow().last_request > record.last_write().max(hit_at.unwrap_or(0));
+            let hit_at = record.hit.as_ref().map_or(0, |hit| hit.change.at);
+            record.kept_polling = self.trace.borrow().last_request > record.last_write().max(hit_at);
             if baseline.judge(&record) == Judgement::Sound {
                 record.failed_check = self.run_check().await?;
             }
@@ -405,34 +369,9 @@ impl Run<'_> {
     }
 
     async fn read_end_state(&self) -> Result<Record> {
-        let clone = self.place.clone;
         let mut record = self.trace.borrow().record.clone();
-        let mut resources = self.known.resources.clone();
-        resources.extend(record.all_writes().map(|change| change.object.resource.clone()));
-        // One version of each is enough.
-        let mut listed = BTreeSet::new();
-        for resource in resources.into_iter().filter(|resource| listed.insert(resource.name())) {
-            let found = clone.api.read::<Value>(&collection(&resource.api_version, "", &resource.plural)).await;
-            // The steps may have deleted its definition.
-            let found = found.tolerate(&[404]).with_context(|| format!("cannot list {}", resource.name()))?;
-            record.objects.push((resource, list(&found.unwrap_or_default(), "items").to_vec()));
-        }
-        let mut ranges =
-            Vec::from_iter(clone.list::<ServiceCIDR>("").await?.into_iter().flat_map(|own| own.spec?.cidrs).flatten());
-        for Node { metadata, spec, status, .. } in clone.list("").await? {
-            record.nodes.extend(metadata.name);
-            ranges.extend(spec.and_then(|spec| spec.pod_cidrs).into_iter().flatten());
-            let addresses = status.and_then(|status| status.addresses).into_iter().flatten().flat_map(|own| own.address.parse());
-            record.networks.extend(addresses.filter_map(|address| Cidr::new(address, Family::of(address).bits())));
-        }
-        record.networks.extend(ranges.iter().flat_map(|range| range.parse::<Cidr>()));
+        end_state::read(self.place.clone, &self.known.resources, &mut record).await?;
         record.ended = self.clock.now();
         Ok(record)
     }
-}
-
-/// Whether the last step, the fault and the last write are over since `duration`. Pure.
-fn is_quiet(record: &Record, now: Micros, duration: Micros) -> bool {
-    let fault_ended = record.hit.as_ref().map_or(0, |hit| hit.ended.unwrap_or(Micros::MAX));
-    now.saturating_sub(record.last_write().max(record.steps_ended).max(fault_ended)) >= duration
 }

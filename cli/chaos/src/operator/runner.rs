@@ -8,9 +8,10 @@ use serde_json::Value;
 
 use super::relay::Relay;
 use super::rollback::Start;
-use super::run::{self, Ended, Goal, Known, Place};
+use super::run::{self, Ended, Goal, Place};
 use super::settings::{Files, Settings};
 use super::store::Store;
+use super::timing::Known;
 use super::workload::Operator;
 use crate::clones::{self, Clones};
 use crate::cluster::Cluster;

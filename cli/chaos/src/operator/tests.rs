@@ -9,6 +9,7 @@ use super::names::Names;
 use super::oracle::{Baseline, Check, Judgement};
 use super::plan::{self, FAULTS, Trial};
 use super::record::{Change, FailedSteps, Hit, Record, Resource};
+use super::timing::{Patience, is_quiet};
 use super::trace::{Aim, Decision, Habits, Trace};
 
 /// `create secrets/a`, or `update widgets/a status.phase`. A name with `+` is generated: `jobs/run-+bcdfg`.
@@ -211,6 +212,23 @@ fn failed_steps_count_only_if_the_operator_is_stuck() {
     assert!(judge(&clean).starts_with("undecided: the steps exited with 1, but the operator went on"));
     let stuck = judge(&["create secrets/a", "update widgets/a status.error"]);
     assert_eq!(stuck, "the clean runs' write `update widgets.example.com/ns/a` never came; the steps exited with 1");
+}
+
+#[test]
+fn a_run_is_watched_for_longer_if_a_retry_or_a_loop_may_follow() {
+    let clean = run(&["create secrets/a"], &json!({}));
+    let baseline = learn([clean.clone(), clean.clone()]);
+    let patience = Patience { baseline: &baseline, quiet: 2 * SECOND, settle: 10 * SECOND, within: 75 * SECOND };
+    let hit = Hit { change: clean.writes[0].clone(), code: None, ended: Some(SECOND), has_effect: true };
+    let faulty = Record { hit: Some(hit.clone()), steps_ended: 5 * SECOND, ..clean };
+    assert_eq!([SECOND, 2 * SECOND].map(|last_request| patience.rest(&faulty, last_request)), [10 * SECOND, 2 * SECOND]);
+    assert_eq!(patience.rest(&run(&["create secrets/a", "update secrets/a data"], &json!({})), 9 * SECOND), 10 * SECOND);
+    // The clean runs write until a second after their steps.
+    assert_eq!(patience.deadline(&faulty), 81 * SECOND);
+    let failed_steps = Some(FailedSteps { at: 90 * SECOND, reason: String::new() });
+    assert_eq!(patience.deadline(&Record { failed_steps, ..faulty.clone() }), 101 * SECOND);
+    assert_eq!([6, 7].map(|now| is_quiet(&faulty, now * SECOND, 2 * SECOND)), [false, true]);
+    assert!(!is_quiet(&Record { hit: Some(Hit { ended: None, ..hit }), ..faulty }, 99 * SECOND, SECOND));
 }
 
 #[test]

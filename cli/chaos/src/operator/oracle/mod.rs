@@ -187,7 +187,7 @@ impl Baseline {
             let waited = seconds(run.ended - hit.change.at);
             return Judgement::Failed(Check::Recovery, vec![format!("the operator did not work again within {waited}")]);
         }
-        if !run.kept_polling && self.clean.iter().all(|clean| clean.kept_polling) {
+        if !run.kept_polling && !run.is_writing && self.clean.iter().all(|clean| clean.kept_polling) {
             let text = "the operator made no further request, although it keeps polling in the clean runs";
             return Judgement::Failed(Check::Recovery, vec![text.to_owned()]);
         }
