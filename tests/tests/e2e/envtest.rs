@@ -211,6 +211,21 @@ fn suites_of_controller_runtime_pass() {
 
 #[balsa_tests::mark(no_cluster)]
 #[test]
+fn a_go_test_that_depends_on_a_fresh_cache_fails_with_the_lag() {
+    let Some(go) = go() else { return balsa_skip::skip("Go is not installed") };
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut command = Command::new(go);
+    command.args(["test", "-vet=off", "-count=1", "./freshcache"]).current_dir(repository().join("tests/kubernetes-client-go"));
+    let plain = run(command.env("KUBEBUILDER_ASSETS", assets(folder.path(), &[])));
+    if !cannot_fetch(&plain) {
+        assert!(plain.success, "{}{}", plain.out, plain.err);
+        let lagging = run(command.env("BALSA_ENVTEST_WATCH_LAG", "3s"));
+        assert!(!lagging.success && lagging.out.contains("the cache lacks it"), "{}{}", lagging.out, lagging.err);
+    }
+}
+
+#[balsa_tests::mark(no_cluster)]
+#[test]
 fn an_unknown_flag_is_named_and_help_has_no_insecure_port() {
     let folder = tempfile::tempdir().expect("a folder");
     let server = assets(folder.path(), &[]).join("kube-apiserver");
