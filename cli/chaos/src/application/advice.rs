@@ -140,7 +140,7 @@ fn more_replicas(workload: &Workload, namespace: &str, outages: &str) -> Advice 
     }
     let finding = format!("{finding}. If its pods can run side by side:");
     let Some(autoscaler) = &workload.autoscaler else {
-        return workload.advice(finding, workload.kubectl(namespace, "scale", &format!("--replicas={REPLICAS}")));
+        return workload.advice_with_command(finding, workload.kubectl(namespace, "scale", &format!("--replicas={REPLICAS}")));
     };
     // The autoscaler would undo a change of the workload, and its own controller, such as KEDA, a change of the autoscaler.
     let name = autoscaler.metadata.name.as_deref().unwrap_or_default();
@@ -150,7 +150,8 @@ fn more_replicas(workload: &Workload, namespace: &str, outages: &str) -> Advice 
     }
     let patch = json!({"spec": {"minReplicas": REPLICAS, "maxReplicas": autoscaler.spec.max_replicas.max(REPLICAS)}});
     let autoscaler = shell_word(&format!("hpa/{name}"));
-    workload.advice(finding, format!("kubectl -n {namespace} patch {autoscaler} -p {}", shell_word(&patch.to_string())))
+    workload
+        .advice_with_command(finding, format!("kubectl -n {namespace} patch {autoscaler} -p {}", shell_word(&patch.to_string())))
 }
 
 /// The advice to set a field of a container. That starts a rollout, which must not put two writers on the workload's data.
@@ -167,7 +168,7 @@ fn change(workload: &Workload, namespace: &str, container: &str, finding: String
     if let Some((grace, sleep)) = grace.zip(sleep).filter(|(grace, sleep)| grace <= sleep) {
         spec["template"]["spec"]["terminationGracePeriodSeconds"] = json!(sleep + grace.max(1));
     }
-    workload.advice(finding, workload.patch(namespace, &spec))
+    workload.advice_with_command(finding, workload.patch(namespace, &spec))
 }
 
 pub fn of(workload: &Workload, route: &Route, samples: &[Sample], injections: &[Injection]) -> Vec<Advice> {

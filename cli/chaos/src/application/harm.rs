@@ -81,7 +81,11 @@ impl Workload {
     }
 
     pub fn advice(&self, finding: String, remedy: impl Into<String>) -> Advice {
-        Advice { workload: self.owner.to_string(), finding, remedy: remedy.into() }
+        Advice { workload: self.owner.to_string(), finding, remedy: remedy.into(), is_command: false }
+    }
+
+    pub fn advice_with_command(&self, finding: String, command: impl Into<String>) -> Advice {
+        Advice { is_command: true, ..self.advice(finding, command) }
     }
 
     /// What its specification alone shows about its data. `is_deleted`: the experiment deletes one of its pods.
@@ -108,13 +112,13 @@ impl Workload {
             let finding = format!("{shared}: the new pod starts while the old one is still stopping");
             self.advice(finding, "use a StatefulSet, or a claim with the access mode ReadWriteOncePod")
         } else {
-            self.advice(format!("{shared}: with maxSurge, the new pod does not wait for the old one"), &stop_overlap)
+            self.advice_with_command(format!("{shared}: with maxSurge, the new pod does not wait for the old one"), &stop_overlap)
         }];
         if !is_deployment {
             return found;
         }
         if self.overlaps_in_rollout {
-            found.push(self.advice(format!("a rolling update runs an old and a new pod on {data}"), stop_overlap));
+            found.push(self.advice_with_command(format!("a rolling update runs an old and a new pod on {data}"), stop_overlap));
         }
         let most = self.autoscaler.as_ref().and_then(|autoscaler| u64::try_from(autoscaler.spec.max_replicas).ok());
         if let Some(most) = most.max(self.replicas).filter(|most| *most > 1)

@@ -122,6 +122,9 @@ pub struct Advice {
     pub finding: String,
     /// A command, or a sentence if no command is safe.
     pub remedy: String,
+    /// A command is never wrapped, so that it can be pasted.
+    #[serde(skip)]
+    pub is_command: bool,
 }
 
 /// A fault that was left out of a generated experiment.

@@ -339,7 +339,12 @@ mod tests {
     #[test]
     fn a_fault_that_was_not_tried_is_in_every_format_and_not_in_the_verdict() {
         let not_tried = NotTried { fault: Kind::Delete, workload: "deployment/db".into(), reason: "two <writers>".into() };
-        let risk = Advice { workload: "deployment/db".into(), finding: "a shared claim".into(), remedy: "a StatefulSet".into() };
+        let risk = Advice {
+            workload: "deployment/db".into(),
+            finding: "a shared claim".into(),
+            remedy: "a StatefulSet".into(),
+            is_command: false,
+        };
         let experiment = Experiment { not_tried: vec![not_tried], risks: vec![risk], ..Experiment::default() };
         let report = Report { command: "chaos".into(), ..Report::new(&experiment, vec![condition("it answers", 1, None)]) };
         assert_eq!(report.verdict, Verdict::Pass);
@@ -362,6 +367,17 @@ mod tests {
         let junit = junit::render(&[report]);
         assert!(junit.contains(r#"tests="2" failures="0" errors="0" skipped="1""#), "{junit}");
         assert!(junit.contains(r#"name="delete deployment/db"><skipped message="not tried: two &lt;writers&gt;"/>"#), "{junit}");
+    }
+
+    #[test]
+    fn a_remedy_that_is_a_command_stays_on_one_line() {
+        let command = format!("kubectl -n shop patch deployment/web -p '{}'", "{a: b} ".repeat(20));
+        let risk =
+            Advice { workload: "deployment/web".into(), finding: "no hook".into(), remedy: command.clone(), is_command: true };
+        let experiment = Experiment { risks: vec![risk], ..Experiment::default() };
+        let report = Report { command: "chaos".into(), ..Report::new(&experiment, Vec::new()) };
+        let shown = text::render(&report).render(balsa_terminal::Screen { width: Some(80), has_colour: false });
+        assert!(shown.lines().any(|line| line.trim_start() == command), "{shown}");
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub fn render(report: &Report) -> Text {
     text.append(prose(&counterexamples(report)));
     text.append(findings(report));
     text.append(prose(&exposure(report)));
-    text.append(prose(&advice(report)));
+    text.append(advice(report));
     text.paragraph(Line::from(format!("took:   {:.0} s", report.seconds)));
     text.push(Line::from("repeat: ").hang().with(Style::Command, &report.command));
     if let Some(command) = report.operator.as_ref().and_then(|search| search.resume.as_ref()) {
@@ -104,7 +104,7 @@ fn exposure(report: &Report) -> String {
     out
 }
 
-fn advice(report: &Report) -> String {
+fn advice(report: &Report) -> Text {
     let mut out = String::new();
     for observed in &report.application {
         out += &history::errors(&format!("errors of the clients of {:?}", observed.check), &observed.errors);
@@ -112,10 +112,16 @@ fn advice(report: &Report) -> String {
     if !report.problems.is_empty() {
         out += &format!("\nproblems after the run:\n  {}\n", report.problems.join("\n  "));
     }
+    let mut text = prose(&out);
     for advice in report.risks.iter().chain(report.application.iter().flat_map(|observed| &observed.advice)) {
-        out += &format!("\n{}: {}\n  {}\n", advice.workload, advice.finding, advice.remedy);
+        text.append(prose(&format!("\n{}: {}\n", advice.workload, advice.finding)));
+        if advice.is_command {
+            text.append(Text::command(without_controls(&advice.remedy), ""));
+        } else {
+            text.append(prose(&format!("  {}\n", advice.remedy)));
+        }
     }
-    out
+    text
 }
 
 /// An experiment in a list of several.
