@@ -1,7 +1,6 @@
 //! What a container finds around it: variables, files of the agent, identity and limits.
 
 pub mod env_file;
-pub mod expand;
 pub mod fields;
 pub mod files;
 pub mod registry_auth;

@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use balsa_api::pod::expand::expand;
 use k8s_openapi::api::core::v1::{ConfigMap, Container, EnvVar, EnvVarSource, FileKeySelector, Pod, Secret};
 
 use super::env_file;
-use super::expand::expand;
 use super::fields::{self, Surroundings};
 use crate::view;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_api::pod::expand;
 use balsa_process::steps::{Begun, Stage, Step};
 use k8s_openapi::api::core::v1::{Container, Pod};
 
@@ -15,7 +16,7 @@ use crate::api;
 use crate::clock;
 use crate::env::fields::Surroundings;
 use crate::env::vars::Sources;
-use crate::env::{expand, files, resources, security, services, vars};
+use crate::env::{files, resources, security, services, vars};
 use crate::runtime::{
     ContainerSpec, ContainerState, ContainerStatus, HostPort, ImageInfo, PodResources, RuntimeError, SandboxSpec, Tier,
 };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_api::pod::expand;
 use k8s_openapi::api::core::v1::{Container, ExecAction, Probe};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use tonic_health::pb::HealthCheckRequest;
@@ -10,7 +11,6 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 use super::{Answer, http};
-use crate::env::expand;
 use crate::runtime::sockets::Route;
 use crate::runtime::{Runtime, RuntimeError};
 

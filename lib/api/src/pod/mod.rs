@@ -4,6 +4,7 @@
 //! validation are in [`crate::kinds::pod`].
 
 mod affinity;
+pub mod expand;
 mod labels;
 mod mirror;
 mod percent;

@@ -20,6 +20,7 @@ pub mod route;
 mod running;
 mod scheduling;
 mod service;
+mod specification;
 mod start;
 mod volume;
 mod volume_data;

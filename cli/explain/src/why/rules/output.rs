@@ -6,7 +6,7 @@ use std::path::Path;
 use k8s_openapi::api::core::v1;
 
 use super::exit::SIGKILL;
-use super::{POD, configuration};
+use super::{POD, configuration, specification};
 use crate::object::Object;
 use crate::upstream;
 use crate::why::container::Container;
@@ -29,13 +29,13 @@ pub const RULES: &[Rule] = &[
     rule("not-permitted", POD, "", Check::Container(not_permitted)),
     rule("service-links", POD, "", Check::Container(service_links)),
     rule("no-token", POD, "", Check::Container(no_token)),
-    rule("unexpanded-variable", POD, "", Check::Container(unexpanded_variable)),
+    specification::VARIABLE,
     rule("shared-memory", POD, "", Check::Container(shared_memory)),
     configuration::DUPLICATE,
     configuration::MISSING,
     rule("host-alias", POD, "", Check::Container(host_alias)),
     rule("calls-localhost", POD, "", Check::Container(calls_localhost)),
-    rule("secret-newline", POD, "", Check::Container(secret_newline)),
+    specification::NEWLINE,
     configuration::LOGIN,
     rule("claim-locked", POD, "", Check::Container(claim_locked)),
     rule("mount-path", POD, "", Check::Container(mount_path)),
@@ -274,17 +274,6 @@ fn no_token(container: &Container) -> Option<Finding> {
     (!is_mounted).then(|| trouble.because(container, &line, &reason).remedy("set automountServiceAccountToken: true in the pod"))
 }
 
-fn unexpanded_variable(container: &Container) -> Option<Finding> {
-    let (trouble, line) = Trouble::said(container, |line| line.contains("$("))?;
-    let variable = line.split_once("$(")?.1.split_once(')')?.0;
-    let (reference, all) = (format!("$({variable})"), list!(container.spec.env));
-    let user = all.iter().position(|one| text!(one.value).contains(&reference))?;
-    let place =
-        if all[user..].iter().any(|one| text!(one.name) == variable) { "is defined only after it" } else { "is not defined" };
-    let reason = format!("the variable {} refers to {reference}, which {place}, so it is not expanded", all[user].name);
-    Some(trouble.because(container, &line, &reason).remedy(format!("define {variable} earlier in env")))
-}
-
 /// `/etc/hosts` is read before the cluster DNS is asked.
 fn host_alias(container: &Container) -> Option<Finding> {
     let Container { cx, pod, .. } = *container;
@@ -328,13 +317,6 @@ fn calls_localhost(container: &Container) -> Option<Finding> {
         command = supply::correction(container, &all[*index], &address.host, service.name()).filter(|_| services.len() == 1);
     }
     Some(trouble.because(container, &line, &reason).remedy(format!("use the host name {}", service.name())).command(command))
-}
-
-fn secret_newline(container: &Container) -> Option<Finding> {
-    let (trouble, line) = Trouble::said(container, upstream::is_refused_login)?;
-    let (key, secret) = references::ending_with_newline(container.cx, container.pod, container.spec)?;
-    let reason = format!("the value of {key} in {secret} ends with a newline");
-    Some(trouble.because(container, &line, &reason).blaming(Some(secret)).remedy("encode it with `echo -n`, or use stringData"))
 }
 
 /// ReadWriteOnce lets all pods of one node mount a claim, and a rolling update starts the new pod beside the old one.

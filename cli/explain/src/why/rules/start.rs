@@ -17,6 +17,7 @@ pub const RULES: &[Rule] = &[
     rule("image-pull", POD, "", Check::Container(image_pull)),
     rule("environment-source", POD, "", Check::Container(environment_source)),
     rule("runs-as-root", POD, "", Check::Container(runs_as_root)),
+    super::specification::MEMORY_UNIT,
     super::output::LINE_ENDS,
     super::output::SUB_PATH,
     rule("program-missing", POD, "", Check::Container(program_missing)),
