@@ -53,6 +53,12 @@ pub fn logs(options: &Options) -> Result<()> {
     let folder = format!("{}-logs-{}", layout.cluster, jiff::Zoned::now().strftime("%Y%m%d-%H%M%S"));
     let path = options.output.clone().unwrap_or_else(|| format!("{folder}.tar.gz").into());
     ensure!(!path.exists(), "{} exists: remove it, or name another file with --output", path.display());
+    if ["json", "yaml", "text"].iter().any(|format| path == Path::new(format)) {
+        warning!(
+            "in `logs`, -o names the archive and no format: it becomes the file {}. `status -o json` prints JSON.",
+            path.display()
+        );
+    }
     let version = format!("balsa {} on {}\n", crate::VERSION, std::env::consts::ARCH);
     let mut files: Files =
         vec![("version.txt".to_owned(), Ok(version)), ("cluster.yaml".to_owned(), layout.settings().to_yaml())];

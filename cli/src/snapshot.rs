@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
+use balsa_api::duration::seconds_within;
 use balsa_cluster::lifecycle::up;
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::{COMPOSE, command};
@@ -80,8 +81,8 @@ pub struct Target {
     /// Do not add a context to the user's kubeconfig.
     #[arg(long)]
     no_merge: bool,
-    /// Timeout in seconds for the cluster to become ready, and again for its pods.
-    #[arg(long, default_value_t = 180)]
+    /// Timeout for the cluster to become ready, and again for its pods: seconds, or a duration like 3m.
+    #[arg(long, value_name = "DURATION", default_value_t = 180, value_parser = |text: &str| seconds_within::<u64>(text, 0..=u64::MAX))]
     wait: u64,
 }
 

@@ -1,6 +1,6 @@
 //! Time spans: parsed as Go does (`1m30s`), and as `kubectl` prints them: `5s`, `3m20s`, `2d3h`.
 
-pub use balsa_units::duration::{ParseError, parse, parse_or_hours, parse_or_seconds};
+pub use balsa_units::duration::{ParseError, parse, parse_or_hours, parse_or_seconds, seconds_within};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 

@@ -1,5 +1,6 @@
 //! Go's durations (`1m30s`, `1.5h`, `300ms`): the one parser for expressions, objects, configuration files and flags.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 const SECOND: i128 = 1_000_000_000;
@@ -67,6 +68,14 @@ pub fn parse_or_seconds(text: &str) -> Result<Duration, ParseError> {
     text.parse().map(Duration::from_secs).or_else(|_| parse(text))
 }
 
+/// For flags that count in seconds: [`parse_or_seconds`] within a range. A part of a second counts as a whole one.
+pub fn seconds_within<T: TryFrom<u64>>(text: &str, range: RangeInclusive<u64>) -> Result<T, String> {
+    let duration = parse_or_seconds(text).map_err(|error| error.to_string())?;
+    let seconds = duration.as_secs() + u64::from(duration.subsec_nanos() > 0);
+    let allowed = range.contains(&seconds).then(|| T::try_from(seconds).ok()).flatten();
+    allowed.ok_or_else(|| format!("{text} is not from {} to {} seconds", range.start(), range.end()))
+}
+
 /// For flags: a duration, or a whole number of hours.
 pub fn parse_or_hours(text: &str) -> Result<Duration, ParseError> {
     text.parse().map(|hours: u64| Duration::from_secs(hours.saturating_mul(3600))).or_else(|_| parse(text))
@@ -108,5 +117,7 @@ mod tests {
         assert_eq!(parse_or_hours("2"), parse("2h"));
         assert_eq!(parse_or_hours("1m30s"), parse("90s"));
         assert!(parse_or_seconds("-1").is_err());
+        assert_eq!(["0", "180", "3m", "1.5s"].map(|text| seconds_within(text, 0..=180)), [0, 180, 180, 2].map(Ok::<u16, _>));
+        assert_eq!(seconds_within::<u16>("4m", 0..=180).unwrap_err(), "4m is not from 0 to 180 seconds");
     }
 }

@@ -1,6 +1,7 @@
 //! `down`: the pods and the processes stop, and their containers go; data stays unless it is to be wiped.
 
 use anyhow::Result;
+use balsa_api::duration::seconds_within;
 use balsa_host::needs::is_root;
 use balsa_terminal::{done, progress, say};
 use clap::Args;
@@ -30,8 +31,8 @@ pub struct Options {
     /// With --wipe on a control-plane machine: do not leave the store's Raft group first, even if the others lose their quorum.
     #[arg(long, requires = "wipe")]
     pub force: bool,
-    /// Seconds that a pod gets after its stop signal, unless its own grace period is shorter; 0 kills pods at once.
-    #[arg(long, value_name = "SECONDS", default_value_t = pods::GRACE, value_parser = clap::value_parser!(u16).range(..=240))]
+    /// The seconds or duration that a pod gets after its stop signal, unless its own grace period is shorter; 0 kills pods at once.
+    #[arg(long, value_name = "DURATION", default_value_t = pods::GRACE, value_parser = |text: &str| seconds_within::<u16>(text, 0..=240))]
     pub grace: u16,
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use balsa_api::cidr::Cidr;
+use balsa_api::duration::seconds_within;
 use balsa_terminal::{say, warning};
 use clap::Args;
 
@@ -42,10 +43,10 @@ pub struct Options {
     /// Do not add a context to the user's kubeconfig.
     #[arg(long)]
     pub no_merge: bool,
-    /// Seconds to wait until it is ready.
+    /// How long to wait until it is ready: seconds, or a duration like 3m.
     ///
     /// Also the limit for each change of its stores or nodes.
-    #[arg(long, default_value_t = 180)]
+    #[arg(long, value_name = "DURATION", default_value_t = 180, value_parser = |text: &str| seconds_within::<u64>(text, 0..=u64::MAX))]
     pub wait: u64,
     /// Repair a split cluster: keep the Raft group of this store, and set the other stores' data aside.
     #[arg(long, value_name = "STORE", value_parser = store_number)]

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use balsa_api::duration::seconds_within;
 use balsa_api::machines::{self, API_PORT, GRPC_PORT, LABEL, PEER_PORT, STORE_PORT};
 use balsa_process::pki::{node_request, signing_key_pem};
 use balsa_terminal::say;
@@ -68,8 +69,8 @@ pub struct Options {
     /// Do not add a context to the user's kubeconfig.
     #[arg(long)]
     no_merge: bool,
-    /// Timeout in seconds for each step.
-    #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    /// Timeout for each step: seconds, or a duration like 3m.
+    #[arg(long, value_name = "DURATION", default_value_t = 90, value_parser = |text: &str| seconds_within::<u64>(text, 1..=86_400))]
     wait: u64,
 }
 

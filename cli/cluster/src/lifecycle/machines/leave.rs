@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use balsa_api::duration::seconds_within;
 use balsa_api::machines;
 use balsa_api::pod::is_node_ready;
 use clap::Args;
@@ -30,8 +31,8 @@ pub struct Options {
     /// On a control-plane machine: remove this other node, which is lost, without draining it.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["node_name", "advertise"])]
     node: Option<String>,
-    /// Timeout in seconds for the drain.
-    #[arg(long, default_value_t = 180, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    /// Timeout for the drain: seconds, or a duration like 3m.
+    #[arg(long, value_name = "DURATION", default_value_t = 180, value_parser = |text: &str| seconds_within::<u64>(text, 1..=86_400))]
     wait: u64,
     #[command(flatten)]
     cluster: Flags,
