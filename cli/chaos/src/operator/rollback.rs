@@ -1,4 +1,4 @@
-//! Undoes a run on its clone, which takes a tenth of the time of a new clone.
+//! Undoes a run on its clone, which is much quicker than a new clone.
 //!
 //! That is exact only if the store has all of the state. So the operator is stopped, no other pod of the user runs, and no volume
 //! exists. Then the rollback restores every key, and kills the containers of the run's pods.

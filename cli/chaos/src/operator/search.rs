@@ -263,8 +263,10 @@ impl Searcher<'_> {
         // Two clean runs can agree by chance. And what the operator does late, it may also do without a fault.
         let control = self.runner.run(Goal::Clean(last_write_after_start(&first.record)))?;
         self.learn(vec![control.record])?;
-        let Judgement::Failed(check, _) = self.baseline()?.judge(&first.record) else {
-            return Ok((Some(Verdict::Pass), String::new()));
+        let check = match self.baseline()?.judge(&first.record) {
+            Judgement::Sound => return Ok((Some(Verdict::Pass), String::new())),
+            Judgement::Undecided(reason) => return Ok((Some(Verdict::Unknown), reason)),
+            Judgement::Failed(check, _) => check,
         };
         // Nothing that a rollback may have missed can cause the failure there.
         self.runner.discard_clone();
@@ -275,7 +277,7 @@ impl Searcher<'_> {
                 return self.note_failure(trial, &ended, check, &differences);
             }
         }
-        Ok((Some(Verdict::Unknown), format!("it failed in only one of {} runs: {difference}", REPEATS + 1)))
+        Ok((Some(Verdict::Unknown), format!("this failure did not repeat in {REPEATS} tries: {difference}")))
     }
 
     fn note_failure(

@@ -54,7 +54,7 @@ fn operation(change: &Change, since: Micros) -> Operation {
     let place = balsa_keys::place(&change.object.namespace, &change.object.name);
     let mut text = format!("{} {}/{place}", change.verb(), change.object.resource.name());
     if !change.fields.is_empty() {
-        text += &format!(" ({})", listed(&Vec::from_iter(change.fields.iter().map(String::as_str))));
+        text += &format!(" ({})", names(&change.fields));
     }
     Operation::at(change.at.saturating_sub(since), "operator", text)
 }
