@@ -12,11 +12,11 @@ type Import = (&'static str, &'static str);
 /// The crates that are checked, each with the imports that still run back. Those lists may only shrink.
 const CRATES: [(&str, &[Import]); 11] = [
     ("cli", &[]),
-    ("cli/chaos", &[]),
-    ("cli/sim", &[]),
-    ("cli/snapshot", &[]),
-    ("cli/cluster", &[]),
-    ("cli/explain", &[]),
+    ("chaos", &[]),
+    ("chaos/simulation", &[]),
+    ("cluster/snapshot", &[]),
+    ("cluster", &[]),
+    ("cluster/diagnosis", &[]),
     ("labs", &[]),
     ("xtask", &[]),
     ("apiserver", &[("aggregation", "rest"), ("proxy", "rest"), ("resource_metrics", "rest"), ("watch_cache", "apiextensions")]),
@@ -37,7 +37,7 @@ const CRATES: [(&str, &[Import]); 11] = [
 ];
 
 /// In this crate the rule also holds inside each folder.
-const FOLDERS_TOO: &str = "cli/cluster";
+const FOLDERS_TOO: &str = "cluster";
 
 /// Module names, each with the modules that it imports.
 type Graph = BTreeMap<String, BTreeSet<String>>;

@@ -81,9 +81,9 @@ fn respellings(path: &Path, code: &str) -> Vec<String> {
     }
     // `change.rs` makes diffs of any kind, and commands hold patches and manifests.
     let needs_json = ["change.rs", "command.rs", "repair"].iter().any(|name| path.iter().any(|part| part == *name));
-    let is_diagnosis = path.starts_with("cli/explain/src/why") && !needs_json;
+    let is_diagnosis = path.starts_with("cluster/diagnosis/src/why") && !needs_json;
     if is_diagnosis && statements.iter().any(|statement| UNTYPED.iter().any(|word| statement.contains(word))) {
-        findings.push(format!("{} reads JSON: use the macros of cli/explain/src/fields.rs", path.display()));
+        findings.push(format!("{} reads JSON: use the macros of cluster/diagnosis/src/fields.rs", path.display()));
     }
     findings
 }
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn a_rule_is_found_by_its_literals_under_any_name() {
-        let count = |code| respellings(Path::new("cli/explain/src/why/new.rs"), code).len();
+        let count = |code| respellings(Path::new("cluster/diagnosis/src/why/new.rs"), code).len();
         for copy in [
             r#"all.filter(|one| one["restartPolicy"] == "Always")"#,
             "one.restart_policy\n    .as_deref() == Some(\"Always\")",

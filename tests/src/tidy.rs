@@ -38,23 +38,23 @@ pub const ARROWS: [(&str, &[&str]); 48] = [
     ("nodeagent/docker", &["engine", "nodeagent-network", "nodeagent-runtime", "process"]),
     ("addons/ingress", &["outcomes", "process", "rest"]),
     ("addons/door", &["api", "client", "engine", "host", "ingress", "nodeagent-network", "process"]),
-    ("addons/observer", &["process", "proto", "store", "traces"]),
+    ("cluster/observer", &["process", "proto", "store", "traces"]),
     ("lib/checks", &["api", "checks-list", "proto"]),
     ("lib/checks/list", &[]),
-    ("cli/cluster", &["api", "disk", "engine", "host", "process", "proto", "rest", "terminal"]),
-    ("cli/chaos", &["api", "checks", "cluster", "databases", "disk", "engine", "host", "keys", "process", "proto", "rest", "terminal"]),
-    ("cli/explain", &["api", "outcomes", "proto", "terminal"]),
-    ("cli/explain/gather", &["chaos", "cluster", "explain", "keys", "proto", "rest"]),
-    ("cli/sim", &["api", "apiserver", "chance", "chaos", "checks", "cluster", "controllers", "explain-gather", "keys", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "simulator", "store", "terminal"]),
-    ("cli/snapshot", &["api", "cluster", "disk", "explain", "host", "keys", "process", "rest", "store", "terminal"]),
+    ("cluster", &["api", "disk", "engine", "host", "process", "proto", "rest", "terminal"]),
+    ("chaos", &["api", "checks", "cluster", "databases", "disk", "engine", "host", "keys", "process", "proto", "rest", "terminal"]),
+    ("cluster/diagnosis", &["api", "outcomes", "proto", "terminal"]),
+    ("cluster/diagnosis/gather", &["chaos", "cluster", "explain", "keys", "proto", "rest"]),
+    ("chaos/simulation", &["api", "apiserver", "chance", "chaos", "checks", "cluster", "controllers", "explain-gather", "keys", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "simulator", "store", "terminal"]),
+    ("cluster/snapshot", &["api", "cluster", "disk", "explain", "host", "keys", "process", "rest", "store", "terminal"]),
     ("addons/web", &["api", "chaos", "cluster", "explain", "explain-gather", "host", "keys", "process", "proto", "rest"]),
     ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "disk", "door", "engine", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "sim", "snapshot", "store", "store-backup", "terminal", "traces", "web"]),
     ("xtask", &["api", "cluster", "host", "process", "proto", "rest", "skip", "start", "terminal", "tests"]),
-    ("xtask/mark", &[]),
-    ("xtask/skip", &[]),
+    ("lib/mark", &[]),
+    ("lib/skip", &[]),
     ("xtask/start", &["host"]),
-    ("cli/cluster/host", &[]),
-    ("cli/terminal", &[]),
+    ("lib/host", &[]),
+    ("lib/terminal", &[]),
     ("labs", &["checks-list", "duration", "terminal", "yaml"]),
 ];
 
@@ -89,7 +89,7 @@ pub fn forbidden_arrows(root: &Path) -> Vec<String> {
     let allowed: BTreeMap<&str, &[&str]> = ARROWS.into_iter().collect();
     let manifests = sources(root).into_iter().filter(|path| path.ends_with("src/lib.rs") || path.ends_with("src/main.rs"));
     let crates = manifests.filter_map(|path| Some(path.parent()?.parent()?.to_str()?.to_owned()));
-    let is_outside = |name: &str| ["tests", "xtask/features"].iter().any(|start| name.starts_with(start));
+    let is_outside = |name: &str| ["tests", "lib/features"].iter().any(|start| name.starts_with(start));
     let unlisted = crates.filter(|name| root.join(name).join("Cargo.toml").exists() && !is_outside(name) && !allowed.contains_key(name.as_str()));
     let mut findings: Vec<String> = unlisted.map(|name| format!("{name} is missing in ARROWS")).collect();
     for (member, may) in allowed {
@@ -119,10 +119,13 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).filter(|line| !line.contains(" (/")).collect()
     };
     let whole = features(&["--workspace"]);
-    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "xtask/mark", "xtask/skip", "cli/cluster/host", "cli/terminal", "lib/checks/list", "lib/duration", "lib/yaml", "labs"].contains(member)).map(|(member, _)| match *member {
+    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "lib/mark", "lib/skip", "lib/host", "lib/terminal", "lib/checks/list", "lib/duration", "lib/yaml", "labs"].contains(member)).map(|(member, _)| match *member {
         "cli" => "balsa".to_owned(),
+        "cluster/diagnosis" => "balsa-explain".to_owned(),
+        "cluster/diagnosis/gather" => "balsa-explain-gather".to_owned(),
+        "chaos/simulation" => "balsa-sim".to_owned(),
         other => {
-            let name = ["addons/", "cli/", "lib/"].iter().find_map(|group| other.strip_prefix(group)).unwrap_or(other);
+            let name = ["addons/", "cluster/", "lib/"].iter().find_map(|group| other.strip_prefix(group)).unwrap_or(other);
             format!("balsa-{}", name.replace('/', "-"))
         }
     });
@@ -131,7 +134,7 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         let other: Vec<String> = own.difference(&whole).map(|line| format!("{member} alone has {line}")).collect();
         other
     });
-    uneven.map(|finding| format!("{finding}: name the features of both in xtask/features/Cargo.toml")).collect()
+    uneven.map(|finding| format!("{finding}: name the features of both in lib/features/Cargo.toml")).collect()
 }
 
 /// Files whose head does not say what they are about.

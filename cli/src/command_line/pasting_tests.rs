@@ -77,7 +77,7 @@ fn commands_in_help() {
 fn commands_in_the_answers_of_why_and_story() {
     let mut count = 0;
     let mut loose = Vec::new();
-    for path in files(Path::new("explain/testcases")) {
+    for path in files(Path::new("../cluster/diagnosis/testcases")) {
         let case = fs::read_to_string(path).expect("a case");
         let answers = case.split_once("\n---\n").map_or("", |(_, answers)| answers);
         let mut text = Text::default();
@@ -96,7 +96,8 @@ fn commands_in_the_answers_of_why_and_story() {
 fn commands_in_the_messages_of_all_verbs() {
     let mut count = 0;
     let mut loose = Vec::new();
-    for path in [".", "../labs/src"].into_iter().flat_map(|folder| files(Path::new(folder))) {
+    let folders = [".", "../chaos", "../cluster", "../labs/src", "../lib/host", "../lib/terminal"];
+    for path in folders.into_iter().flat_map(|folder| files(Path::new(folder))) {
         let name = path.to_string_lossy();
         if !name.ends_with(".rs") || name.ends_with("tests.rs") || name.ends_with("flags_page.rs") {
             continue;

@@ -1,7 +1,7 @@
 //! Random sequences of `up`, `down`, `down --wipe`, Compose, the snapshot commands and kind's on a real engine, some of them
 //! killed, beside a user's own things.
 //!
-//! `cli/cluster/src/sequence_tests.rs` runs many more on a model. `BALSA_TEST_SEEDS=FIRST..END` chooses the sequences. Compose has to
+//! `cluster/src/sequence_tests.rs` runs many more on a model. `BALSA_TEST_SEEDS=FIRST..END` chooses the sequences. Compose has to
 //! be installed.
 
 mod snapshots;

@@ -316,7 +316,7 @@ const DOC: &str = "cargo test --workspace --doc --no-fail-fast | tee -a /dev/std
 
 /// In a target folder of its own: the program with the bugs must not replace the one under test.
 const PLANTED: &str = "cargo build --features planted-bugs --target-dir target/planted && \
-    cli/chaos/planted.sh \"$PWD\"/target/planted/*/debug/balsa target/planted/reports";
+    chaos/planted.sh \"$PWD\"/target/planted/*/debug/balsa target/planted/reports";
 
 const MUTANTS: &str = "cargo build --package balsa-labs && python3 labs/tests/mutants/run.py \"$BALSA_TEST_BUILD/balsa-lab\"";
 

@@ -16,7 +16,7 @@ const WORKFLOW: &str = ".github/workflows/all.yml";
 
 /// Scripts that no line of the catalog names, each with the file that uses it.
 const HELPERS: &[(&str, &str)] = &[
-    ("deploy/busybox.sh", "cli/cluster/src/docker/busybox.rs"),
+    ("deploy/busybox.sh", "cluster/src/docker/busybox.rs"),
     ("deploy/compile.sh", "deploy/Dockerfile"),
     ("deploy/formula.sh", "xtask/src/package/client.rs"),
     ("deploy/unpack.sh", "deploy/Dockerfile"),
@@ -156,7 +156,7 @@ fn a_new_suite_script_or_sample_is_found() -> std::io::Result<()> {
     for (path, text) in [
         ("tests/Cargo.toml", tables.concat().as_str()),
         ("chaos/check", "#!/bin/sh\n"),
-        ("cli/chaos/planted.sh", "#!/bin/sh\n"),
+        ("chaos/planted.sh", "#!/bin/sh\n"),
         ("tests/released/1234567/state.tar.gz", ""),
         ("tests/scenarios/new/a.yaml", ""),
         ("tests/tests/new/main.rs", "run(\"used.py\")"),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 fn main() {
-    let source = "../../nodeagent/pause/pause.rs";
+    let source = "../nodeagent/pause/pause.rs";
     println!("cargo::rerun-if-changed={source}");
     // The command for macOS finds it in its package.
     if env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system != "linux") {

@@ -465,7 +465,7 @@ mod tests {
 
     #[test]
     fn experiments_for_planted_bugs_are_valid_and_documented() {
-        let manual = std::fs::read_to_string("../../docs/guides/CHAOS-CONTROL-PLANE.md").unwrap();
+        let manual = std::fs::read_to_string("../docs/guides/CHAOS-CONTROL-PLANE.md").unwrap();
         for entry in std::fs::read_dir("experiments/planted").unwrap() {
             let name = Experiment::load(entry.unwrap().path().to_str().unwrap()).unwrap().remove(0).name;
             assert!(manual.contains(&format!("| `planted/{name}` |")), "{name}");
@@ -477,7 +477,7 @@ mod tests {
 
     #[test]
     fn the_examples_are_valid() {
-        let files = std::fs::read_dir("../../docs/chaos").unwrap().flatten().map(|entry| entry.path());
+        let files = std::fs::read_dir("../docs/chaos").unwrap().flatten().map(|entry| entry.path());
         let files = files.flat_map(|folder| folder.read_dir().into_iter().flatten().flatten()).map(|entry| entry.path());
         let experiments = files.filter(|file| file.to_string_lossy().ends_with("experiment.yaml"));
         assert!(experiments.flat_map(|file| Experiment::load(file.to_str().unwrap()).unwrap()).count() >= 4);

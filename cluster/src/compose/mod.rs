@@ -406,8 +406,8 @@ mod tests {
 
     #[test]
     fn the_committed_files_are_what_the_defaults_give() {
-        check_committed("../../deploy/compose.additions.yaml", &additions(&of_clone()));
-        check_committed("../../deploy/compose.yaml", &to_text(of_clone()).expect("rendered"));
+        check_committed("../deploy/compose.additions.yaml", &additions(&of_clone()));
+        check_committed("../deploy/compose.yaml", &to_text(of_clone()).expect("rendered"));
     }
 
     #[test]
@@ -419,7 +419,7 @@ mod tests {
             BTreeSet::from_iter(ports.flatten().map(|port| variable(port).unwrap_or_else(|| panic!("{port} is fixed"))));
         assert_eq!(variables.len(), default_layout().ports().len());
         let certificates = file["services"][CERTIFICATES].to_string();
-        let manual = fs::read_to_string("../../docs/guides/COMPOSE.md").expect("the page");
+        let manual = fs::read_to_string("../docs/guides/COMPOSE.md").expect("the page");
         for variable in variables {
             assert!(certificates.contains(&format!("{variable}:-")) && manual.contains(&format!("`{variable}`")), "{variable}");
         }

@@ -10,7 +10,7 @@ out=$(cd "$2" && pwd)
 shift 2
 export BALSA_CLUSTER=planted BALSA_STATE_DIR="$out/state"
 
-table=$(sed -n 's/^| `\([A-Z][a-z][A-Za-z]*\)` | `\([a-z/-]*\)` |.*/\1 \2/p' "$here/../../docs/guides/CHAOS-CONTROL-PLANE.md")
+table=$(sed -n 's/^| `\([A-Z][a-z][A-Za-z]*\)` | `\([a-z/-]*\)` |.*/\1 \2/p' "$here/../docs/guides/CHAOS-CONTROL-PLANE.md")
 experiment_of() { echo "$table" | awk -v bug="$1" '$1 == bug { print $2 }'; }
 [ $# -gt 0 ] || set -- $(echo "$table" | cut -d' ' -f1)
 for bug; do

@@ -8,7 +8,7 @@ use balsa_host::run;
 use sha2::{Digest as _, Sha256};
 
 /// Fetches, configures and compiles it.
-const SCRIPT: &str = include_str!("../../../../deploy/busybox.sh");
+const SCRIPT: &str = include_str!("../../../deploy/busybox.sh");
 
 /// A folder with the program and its licence.
 #[derive(Clone)]
