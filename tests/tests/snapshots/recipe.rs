@@ -1,4 +1,4 @@
-//! The code of docs/guides/TESTING-WITH-SNAPSHOTS.md, taken from that page.
+//! The code of docs/guides/SNAPSHOTS.md, taken from that page.
 
 use std::fs;
 
@@ -11,7 +11,7 @@ const PREFIX: &str = "balsa-test-shop";
 
 /// Each code block starts with a comment that names its file.
 fn write_files(laptop: &Laptop) {
-    let page = fs::read_to_string(repository().join("docs/guides/TESTING-WITH-SNAPSHOTS.md")).unwrap();
+    let page = fs::read_to_string(repository().join("docs/guides/SNAPSHOTS.md")).unwrap();
     for block in page.split("```").skip(1).step_by(2) {
         let code = block.split_once('\n').unwrap().1;
         let name = code.split_whitespace().nth(1).unwrap();

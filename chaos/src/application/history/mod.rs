@@ -1,4 +1,4 @@
-//! `history`: the operations of a user's database clients (docs/reference/HISTORIES.md). The tool either sends them to a
+//! `history`: the operations of a user's database clients (docs/reference/DATABASES.md). The tool either sends them to a
 //! command (`client.rs`), or reads them from a pod's log (`log.rs`).
 
 mod catch_up;

@@ -1,4 +1,4 @@
-//! The lines of a user's client (docs/reference/HISTORIES.md): answers to requests, or a log of its own operations.
+//! The lines of a user's client (docs/reference/DATABASES.md): answers to requests, or a log of its own operations.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 

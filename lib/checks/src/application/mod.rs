@@ -1,7 +1,7 @@
 //! Checkers of a user's application: what its clients saw of requests, a register, a set, a list or transactions.
 //!
 //! A [`History`] has to pass three checks: that of its model, that nothing was lost (`durability.rs`), and that reads and writes
-//! worked again after the last fault (`recovery.rs`). See docs/reference/HISTORIES.md.
+//! worked again after the last fault (`recovery.rs`). See docs/reference/DATABASES.md.
 
 pub mod availability;
 mod durability;
