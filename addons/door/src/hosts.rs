@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use balsa_api::ingress::DOOR_ALIAS;
 use balsa_client::{Cause, Client, Patch};
-use balsa_ingress::sites::{self, Sites, Target};
-use balsa_ingress::table::{NAME, NAMESPACE};
+use balsa_routes::sites::{self, Sites, Target};
+use balsa_routes::table::{NAME, NAMESPACE};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::api::networking::v1::Ingress;
 use k8s_openapi::serde_json::json;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use balsa_api::cidr::Cidr;
 use balsa_api::load_balancer::{PortMapping, addresses, is_ours};
-use balsa_ingress::sites::Target;
-use balsa_ingress::table::{NAME, NAMESPACE, ServicePort};
 use balsa_nodeagent_network::routes::Route;
+use balsa_routes::sites::Target;
+use balsa_routes::table::{NAME, NAMESPACE, ServicePort};
 use k8s_openapi::api::core::v1::{Node, Service};
 use k8s_openapi::api::networking::v1::Ingress;
 

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::informer::Informer;
-use balsa_ingress::sites::{self, Sites, Target};
-use balsa_ingress::table::{NAME, NAMESPACE};
 use balsa_ingress::{Proxy, read_server_name};
+use balsa_routes::sites::{self, Sites, Target};
+use balsa_routes::table::{NAME, NAMESPACE};
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use k8s_openapi::api::networking::v1::Ingress;
 use tokio::net::{TcpListener, TcpStream};

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 
-use crate::table::ServicePort;
+use balsa_routes::table::ServicePort;
 
 /// Ties a slice to its Service.
 const SERVICE_NAME: &str = "kubernetes.io/service-name";

@@ -1,14 +1,12 @@
 //! The proxy that leads HTTP requests from outside to the pods of Services, as Ingresses and Gateways say.
 //!
-//! `balsa-controllers` makes a [`Table`](table::Table) of all of them and puts it into a Secret. The proxy watches that
+//! `balsa-controllers` makes a [`Table`](balsa_routes::table::Table) of all of them and puts it into a Secret. The proxy watches that
 //! Secret and the EndpointSlices. Its pod also mounts the Secret, so it starts and goes on while the API is away.
 //!
 //! | what | where |
 //! |---|---|
-//! | hosts, paths, backends, certificates | `table.rs` |
-//! | which route a request takes (pure) | `route.rs` |
-//! | listeners, matches and filters of Gateways | `gateway/` |
-//! | which of several proxies gets a request from localhost (pure) | `sites.rs` |
+//! | the table, and which route a request takes | the crate `balsa-routes` |
+//! | the ports and filters of Gateways | `gateway/` |
 //! | which pod gets it (pure) | `endpoints.rs` |
 //! | its headers (pure) | `headers.rs` |
 //! | the limits of connections and memory | `load.rs` |
@@ -22,15 +20,12 @@ mod backend;
 mod body;
 pub mod endpoints;
 mod escape;
-pub mod gateway;
+mod gateway;
 mod headers;
 mod load;
 mod outcomes;
-pub mod route;
 mod run;
 mod serve;
-pub mod sites;
-pub mod table;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -41,10 +36,9 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-pub use balsa_outcomes::PORT_ANNOTATION as OUTCOMES_ANNOTATION;
 pub use run::run;
 pub use serve::Proxy;
-pub use tls::{check_certificate, read_server_name};
+pub use tls::read_server_name;
 
 /// Routes HTTP requests to Services according to Ingress objects.
 #[derive(Debug, Clone, Parser)]

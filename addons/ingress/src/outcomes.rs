@@ -10,9 +10,9 @@ use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 
-use crate::route::host_name;
 use crate::serve::{Proxy, accept};
-use crate::table::Route;
+use balsa_routes::route::host_name;
+use balsa_routes::table::Route;
 
 /// Counters of all routes together. Each takes about 1 KiB.
 const COUNTERS: usize = 2048;

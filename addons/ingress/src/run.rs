@@ -16,11 +16,11 @@ use tokio_util::sync::CancellationToken;
 use crate::Config;
 use crate::endpoints::Endpoints;
 use crate::gateway::ports::Ports;
-use crate::route::Routes;
 use crate::serve::{Entrance, Proxy, listen};
-use crate::table::{FILE, Table};
 use crate::tls::{Certificates, server};
 use crate::watch::{Change, watch};
+use balsa_routes::route::Routes;
+use balsa_routes::table::{FILE, Table};
 
 /// How often the table's file is checked for changes.
 const POLL: Duration = Duration::from_millis(500);

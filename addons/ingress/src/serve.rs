@@ -23,13 +23,13 @@ use crate::backend::{Backends, Failure, Unread};
 use crate::body::{self, Body};
 use crate::endpoints::Endpoints;
 use crate::escape::Escaped;
-use crate::gateway::matching::Router;
 use crate::headers::{self, Client, MAX_PASSES};
 use crate::load::{Connection, InFlight, Load};
 use crate::outcomes::{Asked, Responses};
-use crate::route::Routes;
-use crate::sites::{self, Sites, Target};
-use crate::table::Route;
+use balsa_routes::gateway::matching::Router;
+use balsa_routes::route::Routes;
+use balsa_routes::sites::{self, Sites, Target};
+use balsa_routes::table::Route;
 
 /// How long a client may take for its TLS handshake.
 const HANDSHAKE: Duration = Duration::from_secs(10);

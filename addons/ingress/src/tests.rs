@@ -21,12 +21,12 @@ use tokio_util::sync::CancellationToken;
 use crate::Config;
 use crate::endpoints::Endpoints;
 use crate::endpoints::tests::{slice, web};
-use crate::gateway::matching::Router;
 use crate::load::Load;
-use crate::route::Routes;
 use crate::serve::{Entrance, Proxy, listen};
-use crate::sites::{Site, Target};
-use crate::table::{Route, Table};
+use balsa_routes::gateway::matching::Router;
+use balsa_routes::route::Routes;
+use balsa_routes::sites::{Site, Target};
+use balsa_routes::table::{Route, Table};
 
 async fn listener() -> (TcpListener, SocketAddr) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -4,17 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
+use balsa_routes::certificate::certified;
 use parking_lot::RwLock;
-use rustls::crypto::ring;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::ServerConfig;
 use rustls::server::{Acceptor, ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{Error, InconsistentKeys, ServerConfig};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use crate::route::holders;
-use crate::table::{Certificate, Table};
+use balsa_routes::route::holders;
+use balsa_routes::table::{Certificate, Table};
 
 /// Certificates by host; the empty name is for hosts that have none.
 #[derive(Debug)]
@@ -22,24 +20,6 @@ pub struct Certificates {
     by_host: RwLock<BTreeMap<String, Arc<CertifiedKey>>>,
     /// Made by ourselves, so that HTTPS works at all.
     own: Arc<CertifiedKey>,
-}
-
-pub fn certified(chain: &str, key: &str) -> Result<Arc<CertifiedKey>> {
-    let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<_, _>>()?;
-    let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).context("no private key")?;
-    let certified = CertifiedKey::new(chain, ring::sign::any_supported_type(&key)?);
-    match certified.keys_match() {
-        Err(error @ (Error::InconsistentKeys(InconsistentKeys::KeyMismatch) | Error::NoCertificatesPresented)) => {
-            Err(error.into())
-        }
-        // Clients may accept a certificate that rustls cannot parse, such as one of X.509 version 1.
-        _ => Ok(Arc::new(certified)),
-    }
-}
-
-/// Whether the proxy can serve this chain with this key, both PEM.
-pub fn check_certificate(chain: &str, key: &str) -> Result<()> {
-    certified(chain, key).map(drop)
 }
 
 impl Certificates {

@@ -1,6 +1,6 @@
 //! What runs the proxy. Pure.
 
-use balsa_ingress::table::{FILE, NAME, NAMESPACE, Table};
+use balsa_routes::table::{FILE, NAME, NAMESPACE, Table};
 use serde_json::{Value, json};
 
 use super::plan::{CONTROLLER, DEFAULT_CLASS};
@@ -95,7 +95,7 @@ fn deployment(keeps_outcomes: bool) -> Value {
             "selector": {"matchLabels": {"app": NAME}},
             "template": {
                 // A new number replaces the pod of an earlier version, which would ignore parts of the table.
-                "metadata": {"labels": {"app": NAME}, "annotations": {"balsa.dev/table-version": "3", balsa_ingress::OUTCOMES_ANNOTATION: OUTCOMES_PORT}},
+                "metadata": {"labels": {"app": NAME}, "annotations": {"balsa.dev/table-version": "3", balsa_outcomes::PORT_ANNOTATION: OUTCOMES_PORT}},
                 "spec": {
                     "containers": [container], "volumes": [{"name": "table", "secret": {"secretName": NAME}}],
                     "serviceAccountName": NAME, "automountServiceAccountToken": true, "priorityClassName": "system-cluster-critical",

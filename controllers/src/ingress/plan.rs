@@ -6,7 +6,7 @@ use std::sync::Arc;
 pub use balsa_api::classes::{DEFAULT_INGRESS as DEFAULT_CLASS, INGRESS_CONTROLLER as CONTROLLER};
 use balsa_api::classes::{applies, named_by};
 use balsa_api::ingress::allows_external_port;
-use balsa_ingress::table::{Certificate, Route, ServicePort, Table};
+use balsa_routes::table::{Certificate, Route, ServicePort, Table};
 use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, Ingress, IngressBackend, IngressClass, IngressRule, ServiceBackendPort};
 
@@ -111,7 +111,7 @@ pub fn certificate(secret: Option<&Arc<Secret>>) -> Result<Certificate, String> 
         data.get(name).map(|bytes| String::from_utf8_lossy(&bytes.0).into_owned()).ok_or_else(|| format!("has no {name}"))
     };
     let (chain, key) = (text("tls.crt")?, text("tls.key")?);
-    balsa_ingress::check_certificate(&chain, &key).map_err(|error| format!("is invalid ({error:#})"))?;
+    balsa_routes::certificate::certified(&chain, &key).map_err(|error| format!("is invalid ({error:#})"))?;
     Ok(Certificate { hosts: Vec::new(), chain, key })
 }
 

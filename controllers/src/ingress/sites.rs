@@ -7,8 +7,8 @@ use std::sync::Arc;
 use balsa_api::classes::{applies, named_by};
 use balsa_api::cursor::{list, text};
 use balsa_api::load_balancer::addresses;
-use balsa_ingress::sites::{Site, Sites, Target};
-use balsa_ingress::table::{NAME, NAMESPACE, ServicePort};
+use balsa_routes::sites::{Site, Sites, Target};
+use balsa_routes::table::{NAME, NAMESPACE, ServicePort};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::networking::v1::{Ingress, IngressClass};
 

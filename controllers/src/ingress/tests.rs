@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use balsa_ingress::route::Routes;
-use balsa_ingress::table::Table;
+use balsa_routes::route::Routes;
+use balsa_routes::table::Table;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::networking::v1::{Ingress, IngressClass};

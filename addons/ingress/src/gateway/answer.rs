@@ -9,14 +9,14 @@ use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::filters::is_preflight;
-use super::table::{Backend, Filter, Port, Rule};
 use crate::body::{self, Body};
 use crate::headers::{self, Client, MAX_PASSES};
 use crate::outcomes::Asked;
-use crate::route::host_name;
 use crate::serve::{Proxy, text};
-use crate::table::Route;
+use balsa_routes::gateway::filters::is_preflight;
+use balsa_routes::gateway::table::{Backend, Filter, Port, Rule};
+use balsa_routes::route::host_name;
+use balsa_routes::table::Route;
 
 /// How long the copy of a request may take.
 const MIRROR: Duration = Duration::from_secs(30);

@@ -1,7 +1,4 @@
 //! Serves Gateways. Each port of each Gateway has a port of its own in the proxy, to which the Gateway's Service leads.
 
 mod answer;
-mod filters;
-pub mod matching;
 pub(crate) mod ports;
-pub mod table;

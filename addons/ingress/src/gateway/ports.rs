@@ -13,10 +13,11 @@ use rustls::sign::CertifiedKey;
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::matching::Router;
-use super::table::Gateways;
 use crate::serve::{Entrance, Proxy, listen};
 use crate::tls;
+use balsa_routes::certificate::certified;
+use balsa_routes::gateway::matching::Router;
+use balsa_routes::gateway::table::Gateways;
 
 /// The pause before a port is tried again: its previous listener may not have ended yet.
 const RETRY: Duration = Duration::from_secs(1);
@@ -41,7 +42,7 @@ impl Ports {
     /// Serves this table from now on.
     pub fn set(&self, table: Gateways) {
         let keys = table.certificates.iter();
-        let keys = keys.filter_map(|(name, own)| Some((name.clone(), tls::certified(&own.chain, &own.key).ok()?))).collect();
+        let keys = keys.filter_map(|(name, own)| Some((name.clone(), certified(&own.chain, &own.key).ok()?))).collect();
         *self.keys.write() = keys;
         let wanted = Vec::from_iter(table.ports.iter().map(|(number, port)| (*number, port.is_secure)));
         *self.proxy.gateways.write() = Arc::new(Router::new(table));

@@ -1,7 +1,7 @@
 //! Which ListenerSets belong to a Gateway, and which routes to a listener. The rules hold for every controller's Gateways.
 
 use balsa_api::pod::selector_matches;
-use balsa_ingress::gateway::matching::covers;
+use balsa_routes::gateway::matching::covers;
 
 use super::api::{Allowed, GROUP, Listener, Object, Observed, Parent, Problem, ROUTES, Reference, Route, problem};
 use crate::common::Key;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use balsa_ingress::table::Certificate;
+use balsa_routes::table::Certificate;
 
 use super::api::{Class, GROUP, Listener, Object, Observed, Parent, Problem, problem};
 use super::attach::intersect;

@@ -2,9 +2,9 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_api::cursor::{list, text};
-use balsa_ingress::gateway::matching::{MAX_PATTERNS, pattern};
-use balsa_ingress::gateway::table::{Backend, Comparison, Filter, HeaderChanges, Match, Operator, Rule};
-use balsa_ingress::table;
+use balsa_routes::gateway::matching::{MAX_PATTERNS, pattern};
+use balsa_routes::gateway::table::{Backend, Comparison, Filter, HeaderChanges, Match, Operator, Rule};
+use balsa_routes::table;
 use k8s_openapi::api::networking::v1::ServiceBackendPort;
 use serde::Deserialize;
 use serde_json::Value;

@@ -5,7 +5,7 @@ use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, Method, Uri};
 
-use super::table::{Cors, Header, HeaderChanges, Port, UrlChanges};
+use crate::gateway::table::{Cors, Header, HeaderChanges, Port, UrlChanges};
 use crate::route::host_name;
 
 impl Header {
@@ -16,7 +16,7 @@ impl Header {
 }
 
 impl HeaderChanges {
-    pub(super) fn apply(&self, headers: &mut HeaderMap) {
+    pub fn apply(&self, headers: &mut HeaderMap) {
         for name in &self.remove {
             headers.remove(name);
         }
@@ -37,7 +37,7 @@ impl UrlChanges {
     }
 
     /// The new path with the old query. `prefix` is the path of the match.
-    pub(super) fn target(&self, uri: &Uri, prefix: &str) -> String {
+    pub fn target(&self, uri: &Uri, prefix: &str) -> String {
         let path = match (&self.path.replace_full_path, &self.path.replace_prefix_match) {
             (Some(full), _) => full.clone(),
             (None, Some(new)) => {
@@ -51,7 +51,7 @@ impl UrlChanges {
     }
 
     /// The scheme, host and port of a redirect. `host` is what the client asked for.
-    pub(super) fn origin(&self, host: &str, listener: &Port) -> String {
+    pub fn origin(&self, host: &str, listener: &Port) -> String {
         let scheme = self.scheme.as_deref().unwrap_or(if listener.is_secure { "https" } else { "http" });
         let usual = if scheme == "https" { 443 } else { 80 };
         // A client on localhost reaches the listener under another number.
@@ -64,7 +64,7 @@ impl UrlChanges {
 }
 
 /// Whether a browser asks for permission to send a request.
-pub(super) fn is_preflight(request: &Parts) -> bool {
+pub fn is_preflight(request: &Parts) -> bool {
     request.method == Method::OPTIONS
         && request.headers.contains_key(header::ORIGIN)
         && request.headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD)
@@ -82,7 +82,7 @@ fn is_origin(allowed: &str, origin: &str) -> bool {
 
 impl Cors {
     /// Sets the headers of a response.
-    pub(super) fn apply(&self, request: &Parts, response: &mut HeaderMap) {
+    pub fn apply(&self, request: &Parts, response: &mut HeaderMap) {
         let asked = |name: HeaderName| request.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         response.append(header::VARY, HeaderValue::from_static("Origin"));
         // The backend may allow more than the filter.
