@@ -14,6 +14,7 @@ use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::owner::Container;
 use balsa_cluster::definition::owner::LACKS;
 pub use balsa_cluster::definition::owner::{PROJECT, SERVICE};
+pub use balsa_cluster::definition::role::Role;
 use balsa_cluster::definition::shape::ZONE;
 use balsa_cluster::docker::endpoint::Endpoint;
 use balsa_cluster::docker::engine::Engine;
@@ -73,33 +74,6 @@ impl Site {
 
 /// Its processes share the machine's network, and the injectors run on one engine.
 pub const ON_MACHINES: &str = "in a cluster of machines, only `fault kill`, `pause` and `delete` work, on the control-plane processes and pods of this machine";
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    Store,
-    Apiserver,
-    Scheduler,
-    Controllers,
-    Node,
-    Observer,
-}
-
-impl Role {
-    /// The role of a process: its name without the number.
-    pub fn of(name: &str) -> Option<Self> {
-        ValueEnum::from_str(name.trim_end_matches(|c: char| c.is_ascii_digit()), false).ok()
-    }
-
-    /// The Lease in kube-system that elects its leader.
-    pub fn lease(self) -> Option<&'static str> {
-        match self {
-            Self::Scheduler => Some("kube-scheduler"),
-            Self::Controllers => Some("kube-controller-manager"),
-            _ => None,
-        }
-    }
-}
 
 /// A process of the cluster, or a container of a pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

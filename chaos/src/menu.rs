@@ -4,9 +4,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use balsa_cluster::connect::access::Access;
+pub use balsa_cluster::connect::faults::Active;
+use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::owner::CLUSTER;
-use balsa_proto::observer::Step;
+use balsa_cluster::docker::endpoint::Endpoint;
 use bollard::query_parameters::EventsOptionsBuilder;
+use futures::future::LocalBoxFuture;
 use futures::{Stream, StreamExt as _};
 use serde::Serialize;
 
@@ -127,43 +131,27 @@ pub async fn heal(site: Site) -> Result<String> {
     Ok(injectors::heal(&Cluster::discover(site).await?).await?.sentence)
 }
 
-/// A fault in effect. Times are Unix milliseconds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Active {
-    pub kind: String,
-    pub label: String,
-    pub targets: Vec<String>,
-    pub cut_from: Vec<String>,
-    pub from: i64,
-    pub until: i64,
-    /// It has no deadline, and `until` is far ahead. Never set for a fault from the record.
-    pub until_healed: bool,
+fn active(order: Order) -> Option<Active> {
+    let (kind, [targets, mut cut_from]) = match order.action {
+        Action::Fault(kind) => (word(&kind), order.sides.names(kind)),
+        // Between the repetitions of a fault.
+        Action::Wait => ("series".to_owned(), Default::default()),
+        _ => return None,
+    };
+    // A fault on some ports need not cut anything off.
+    if order.details.traffic().ports.is_some() {
+        cut_from.clear();
+    }
+    let from = order.issued.as_millisecond();
+    let until = (order.issued + order.duration).as_millisecond();
+    let until_healed = order.is_until_healed();
+    Some(Active { kind, label: order.label, targets, cut_from, from, until, until_healed })
 }
 
-impl Active {
-    fn of(order: Order) -> Option<Self> {
-        let (kind, [targets, mut cut_from]) = match order.action {
-            Action::Fault(kind) => (word(&kind), order.sides.names(kind)),
-            // Between the repetitions of a fault.
-            Action::Wait => ("series".to_owned(), Default::default()),
-            _ => return None,
-        };
-        // A fault on some ports need not cut anything off.
-        if order.details.traffic().ports.is_some() {
-            cut_from.clear();
-        }
-        let from = order.issued.as_millisecond();
-        let until = (order.issued + order.duration).as_millisecond();
-        let until_healed = order.is_until_healed();
-        Some(Self { kind, label: order.label, targets, cut_from, from, until, until_healed })
-    }
-
-    /// From a step about [`balsa_proto::steps::FAULTS`].
-    pub fn recorded(step: Step) -> Self {
-        let Step { reason: kind, message: label, targets, cut_from, began_us, took_us, .. } = step;
-        Self { kind, label, targets, cut_from, from: began_us / 1000, until: (began_us + took_us) / 1000, until_healed: false }
-    }
+/// A [`balsa_cluster::connect::faults::ListActive`].
+pub fn list_active(layout: &Layout, access: Access, endpoint: Endpoint) -> LocalBoxFuture<'static, Result<Vec<Active>>> {
+    let site = Site::at(layout, access, endpoint);
+    Box::pin(async { EngineView::connect(site).await?.faults().await })
 }
 
 /// What the engine knows of a cluster.
@@ -190,7 +178,7 @@ impl EngineView {
 
     /// Also those of commands.
     pub async fn faults(&self) -> Result<Vec<Active>> {
-        Ok(injectors::active(&self.0).await?.into_iter().filter_map(Active::of).collect())
+        Ok(injectors::active(&self.0).await?.into_iter().filter_map(active).collect())
     }
 }
 

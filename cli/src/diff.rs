@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, ensure};
+use balsa_chaos::menu;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::support::runtime;
 use balsa_explain::diff::{Change, Entry, decode_hashes, fields, is_detail, is_selected};
@@ -143,7 +144,7 @@ async fn run(options: &Options, opened: &Opened) -> Result<()> {
         start.with_context(|| format!("{:?} is not a time: begin with one such as -10m, 14:05 or rev:2207", options.from))?;
     ensure!(times.len() <= 2, "give at most two times; a name that begins with a digit needs its kind, as KIND/NAME");
     let end = times.get(1).map_or("now", String::as_str);
-    let sources = Sources::open(layout, access, Some(&opened.when(end)), Objects::RecordOnly).await?;
+    let sources = Sources::open(layout, access, Some(&opened.when(end)), Objects::RecordOnly, menu::list_active).await?;
     let history = sources.history().await?;
     let to = sources.moment().context("nothing is recorded yet")?;
     let from = if start == end { to } else { history.moment(&opened.when(start)).await? };

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use balsa_chaos::menu;
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::connect::health::{self, Reply};
 use balsa_cluster::containers::present;
@@ -107,7 +108,7 @@ pub fn status(options: &Options) -> Result<()> {
 
 /// The problems of the cluster's objects, which are the user's and do not make `status` fail, and the state of its processes.
 async fn diagnose(layout: &Layout, access: &Access, at: Option<&str>) -> Result<(Result<Survey>, Processes)> {
-    let sources = Sources::open(layout, access, at, Objects::Api).await?;
+    let sources = Sources::open(layout, access, at, Objects::Api, menu::list_active).await?;
     // A timeout is no error: the survey of a large cluster takes long.
     let late = |_| Ok(Survey::failed("", &format!("not read within {} s", DIAGNOSIS.as_secs())));
     let survey = async { tokio::time::timeout(DIAGNOSIS, sources.survey("")).await.unwrap_or_else(late) };

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use balsa_chaos::menu;
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::support::files;
@@ -68,7 +69,7 @@ struct Subject<'a> {
 
 impl<'a> Subject<'a> {
     async fn open(layout: &'a Layout, access: &'a Access, words: &[String], scope: &Scope, at: Option<&str>) -> Result<Self> {
-        let sources = Sources::open(layout, access, at, Objects::Record).await?;
+        let sources = Sources::open(layout, access, at, Objects::Record, menu::list_active).await?;
         let mut facts = sources.facts(false).await?;
         let mut all = match lookup::find(&sources, &mut facts, words, scope, is_recorded).await? {
             Found::Objects(all) => all,

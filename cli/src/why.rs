@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, bail};
+use balsa_chaos::menu;
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::connect::failures::Failure;
 use balsa_cluster::definition::layout::Layout;
@@ -60,7 +61,8 @@ pub struct Options {
 
 /// A line for each problem in these namespaces, and outside of namespaces.
 pub fn problems(layout: &Layout, access: &Access, namespaces: &[String]) -> Result<Vec<String>> {
-    let all = runtime::new()?.block_on(async { Sources::open(layout, access, None, Objects::Api).await?.survey("").await })?;
+    let all = runtime::new()?
+        .block_on(async { Sources::open(layout, access, None, Objects::Api, menu::list_active).await?.survey("").await })?;
     let is_wanted =
         |finding: &&why::Finding| finding.origin.namespace.is_empty() || namespaces.contains(&finding.origin.namespace);
     Ok(all.problems().filter(is_wanted).map(why::Finding::line).collect())
@@ -177,7 +179,7 @@ fn fail(options: &Options, error: anyhow::Error, processes: &Processes) -> Resul
 async fn run(options: &Options, opened: &Opened) -> Result<u8> {
     let Opened { layout, access, .. } = opened;
     let at = options.at.as_deref().map(|typed| opened.when(typed));
-    let sources = Sources::open(layout, access, at.as_deref(), Objects::Api).await?;
+    let sources = Sources::open(layout, access, at.as_deref(), Objects::Api, menu::list_active).await?;
     if let Some(moment) = sources.moment() {
         say!("{} as it was at {}", layout.cluster, shown(&moment));
     }

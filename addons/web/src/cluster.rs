@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use balsa_chaos::Site;
+use balsa_chaos::menu;
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::docker::endpoint::Endpoint;
@@ -75,7 +76,7 @@ impl Cluster {
             Some(at) => Objects::Past(self.history().await?.moment_at(at).await?),
             None => Objects::RecordOnly,
         };
-        let mut sources = Sources::open(&self.layout, &self.access, None, objects).await?;
+        let mut sources = Sources::open(&self.layout, &self.access, None, objects, menu::list_active).await?;
         sources.ready_logs = self.ready_logs.clone();
         sources.asked_ms = at.or(sources.asked_ms);
         // The page has no cluster folder, and the root of its container looks like that of `balsa dev`.

@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod failures;
+pub mod faults;
 pub mod health;
 pub mod machine_roster;
 pub mod tunnel;

@@ -8,6 +8,7 @@ pub mod machine;
 pub mod name;
 pub mod owner;
 pub mod published;
+pub mod role;
 pub mod settings;
 pub mod shape;
 pub mod stand_in;

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use balsa_cluster::connect::access::Access;
+use balsa_cluster::connect::faults::ListActive;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::disk::folder::Content;
 use balsa_cluster::docker::endpoint::Endpoint;
@@ -83,6 +84,7 @@ pub struct Sources<'a> {
     /// Of a simulated run, there is only the record.
     simulated: Option<Run>,
     history: OnceCell<History>,
+    list_faults: ListActive,
     faults: OnceCell<Result<Vec<Fault>, String>>,
     /// The sources that have timed out, or that a fault has stopped.
     silent: RefCell<BTreeSet<String>>,
@@ -115,7 +117,13 @@ async fn optional(fetch: impl Future<Output = Result<Fact>>) -> Fact {
 
 impl<'a> Sources<'a> {
     /// `at` is `--at`; without it, `present` says where the objects come from.
-    pub async fn open(layout: &'a Layout, access: &'a Access, at: Option<&str>, present: Objects) -> Result<Self> {
+    pub async fn open(
+        layout: &'a Layout,
+        access: &'a Access,
+        at: Option<&str>,
+        present: Objects,
+        list_faults: ListActive,
+    ) -> Result<Self> {
         let simulated = Run::of(layout);
         let mut sources = Self {
             layout,
@@ -126,6 +134,7 @@ impl<'a> Sources<'a> {
             is_dev: simulated.is_none() && matches!(select::content(&layout.state), Ok(Content::Dev)),
             simulated,
             history: OnceCell::new(),
+            list_faults,
             faults: OnceCell::new(),
             silent: RefCell::default(),
             schedulers: OnceCell::new(),

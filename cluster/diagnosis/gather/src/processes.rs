@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use balsa_chaos::Site;
-use balsa_chaos::menu::{Active, EngineView, Role};
 use balsa_cluster::connect::failures::{self, Failure};
+use balsa_cluster::connect::faults::Active;
 use balsa_cluster::connect::health::{self, Unserved};
 use balsa_cluster::definition::layout::{BALANCER, Layout};
+use balsa_cluster::definition::role::Role;
 use balsa_cluster::docker::endpoint::Endpoint;
 use balsa_cluster::state::select;
 use balsa_explain::health::{Fault, Health, Process, State, last_report};
@@ -66,8 +66,8 @@ impl Sources<'_> {
     }
 
     async fn running_faults(&self) -> Result<Vec<Fault>> {
-        let site = Site::at(self.layout, self.access.clone(), self.endpoint()?);
-        Ok(EngineView::connect(site).await?.faults().await?.into_iter().map(fault).collect())
+        let active = (self.list_faults)(self.layout, self.access.clone(), self.endpoint()?).await?;
+        Ok(active.into_iter().map(fault).collect())
     }
 
     async fn steps(&self, object: &str) -> Result<Vec<Step>> {
