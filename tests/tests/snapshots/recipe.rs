@@ -12,7 +12,8 @@ const PREFIX: &str = "balsa-test-shop";
 /// Each code block starts with a comment that names its file.
 fn write_files(laptop: &Laptop) {
     let page = fs::read_to_string(repository().join("docs/guides/SNAPSHOTS.md")).unwrap();
-    for block in page.split("```").skip(1).step_by(2) {
+    let (_, recipe) = page.split_once("\n## A fresh cluster for each test\n").unwrap();
+    for block in recipe.split("```").skip(1).step_by(2) {
         let code = block.split_once('\n').unwrap().1;
         let name = code.split_whitespace().nth(1).unwrap();
         fs::write(laptop.project().join(name), code.replace("shop-", &format!("{PREFIX}-"))).unwrap();
