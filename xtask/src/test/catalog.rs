@@ -24,7 +24,7 @@ pub const GROUPS: &[(&str, &str)] = &[
         SLOW,
         "Cold builds, packages, emulated machines, and all rounds and seeds. It takes more than a day, and goes on like `all`",
     ),
-    ("lint", "clippy and rustfmt; ruff, mypy and go vet; the front end's types, style, bundle and unit tests"),
+    ("lint", "clippy, rustfmt and rustdoc; ruff, mypy and go vet; the front end's checks; the site and its links"),
     ("unit", "Tests that need no cluster"),
     ("ignored", "The unit tests that are marked #[ignore]"),
     ("doc", "Examples in doc comments"),

@@ -35,7 +35,7 @@ const HELPERS: &[(&str, &str)] = &[
     ("tests/peers/conformance", "tests/peers/run"),
     ("tests/peers/dns_differential.py", "tests/peers/README.md"),
     ("tests/peers/envtest.py", "tests/peers/run"),
-    ("tests/peers/follow", "CONTRIBUTING.md"),
+    ("tests/peers/follow", "tests/peers/README.md"),
     ("tests/peers/images", "tests/peers/run"),
     ("tests/peers/ip_families_differential.py", "tests/peers/run"),
     ("tests/peers/kubernetes_on_store.py", "tests/peers/run"),

@@ -47,6 +47,7 @@ const PYTHON: &[&str] = &[
     "tests/peers/envtest.py",
     "tests/scenarios/harness",
     "tests/tests/operators",
+    "xtask/site",
 ];
 
 /// Fails where a new file has a finding, which it prints.
@@ -55,23 +56,25 @@ pub fn lint() -> Result<()> {
     python(&root)?;
     go(&root)?;
     java(&root)?;
+    site(&root)?;
     match front_end::ensure_npm() {
         Ok(()) => run::inherit(&mut front_end::npm("check")?)?,
         Err(error) => skip(format!("lint of the page: {error}")),
     }
     let new = new_files(&root)?;
     let mut findings = unformatted(&root, &new)?;
-    findings.extend(warnings(&["--all-targets"], &new)?);
+    findings.extend(warnings(&["clippy", "--all-targets"], &new)?);
     // That leaves out the suites, and beside it cargo ignores `--test`.
-    findings.extend(warnings(&["--test", "*"], &new)?);
+    findings.extend(warnings(&["clippy", "--test", "*"], &new)?);
+    findings.extend(warnings(&["doc", "--no-deps"], &balsa_tests::tidy::sources(&root))?);
     // A library is looked at by itself and with its tests.
     findings.sort();
     findings.dedup();
     if findings.is_empty() {
-        eprintln!("  ✓ {} new files pass clippy and rustfmt", new.len());
+        eprintln!("  ✓ {} new files pass clippy and rustfmt, and all pass rustdoc", new.len());
         return Ok(());
     }
-    bail!("{} findings in new files:\n{}", findings.len(), findings.join("\n"))
+    bail!("{} findings:\n{}", findings.len(), findings.join("\n"))
 }
 
 fn python(root: &Path) -> Result<()> {
@@ -136,6 +139,14 @@ fn java(root: &Path) -> Result<()> {
     Ok(())
 }
 
+fn site(root: &Path) -> Result<()> {
+    if !run::exists("mdbook") {
+        skip("the build of the site: mdbook is not installed");
+        return Ok(());
+    }
+    Ok(run::inherit(Command::new("python3").arg("xtask/site/build.py").current_dir(root))?)
+}
+
 /// The Rust files that are not exempt, relative to the root.
 fn new_files(root: &Path) -> Result<Vec<PathBuf>> {
     let list = std::fs::read_to_string(root.join(EXEMPT)).context(EXEMPT)?;
@@ -159,15 +170,16 @@ fn unformatted(root: &Path, new: &[PathBuf]) -> Result<Vec<String>> {
     Ok(own.map(|path| format!("{}: not formatted (rustfmt --edition 2024 {})", path.display(), path.display())).collect())
 }
 
-fn warnings(targets: &[&str], new: &[PathBuf]) -> Result<Vec<String>> {
+/// What this cargo command says about these files.
+fn warnings(command: &[&str], files: &[PathBuf]) -> Result<Vec<String>> {
     let mut cargo = build::cargo();
-    cargo.args(["clippy", "--workspace", "--message-format", "json"]).args(targets);
-    let output = cargo.stderr(Stdio::inherit()).output().context("cannot run cargo clippy")?;
+    cargo.args(command).args(["--workspace", "--message-format", "json"]);
+    let output = cargo.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
     if !output.status.success() {
-        bail!("cargo clippy failed ({})", output.status);
+        bail!("cargo {} failed ({})", command[0], output.status);
     }
     let text = String::from_utf8_lossy(&output.stdout);
-    Ok(text.lines().filter_map(|line| finding(&serde_json::from_str(line).ok()?, new)).collect())
+    Ok(text.lines().filter_map(|line| finding(&serde_json::from_str(line).ok()?, files)).collect())
 }
 
 /// A compiler's message about one of these files, as text.
