@@ -45,7 +45,7 @@ pub struct Config {
     /// Listen address of the gRPC API.
     #[arg(long, env = "BALSA_LISTEN_GRPC", default_value = "127.0.0.1:6444")]
     pub listen_grpc: SocketAddr,
-    /// EC P-256 private keys (PEM), separated by commas: the first signs ServiceAccount tokens, all of them check
+    /// RSA or P-256 private keys (PEM), separated by commas: the first signs ServiceAccount tokens, all of them check
     /// them. Without a key, tokens are invalid after a restart.
     #[arg(long, env = "BALSA_SERVICE_ACCOUNT_KEY", value_name = "FILE", value_delimiter = ',')]
     pub service_account_key: Vec<PathBuf>,

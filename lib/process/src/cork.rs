@@ -1,8 +1,8 @@
 //! Fewer, larger writes: what an HTTP/2 connection writes while it is polled once goes out together.
 //!
 //! h2 writes and flushes every frame of more than 256 bytes by itself. With many watches on a connection an event is
-//! then a TLS record, a system call and a packet for each of them; that was half of the apiserver's CPU time
-//! (docs/reference/BENCHMARKS.md). Here frames are held back until the connection has nothing more to do, and other tasks that
+//! then a TLS record, a system call and a packet for each of them; that was half of the apiserver's CPU time.
+//! Here frames are held back until the connection has nothing more to do, and other tasks that
 //! are ready have had their turn to give it more.
 //!
 //! Only for connections that are never upgraded: who takes over the stream would not know what is held back.
