@@ -94,8 +94,8 @@ fn write(folder: &Path, name: &str, content: &[u8]) -> Result<()> {
 type Documents = Vec<(String, Vec<u8>)>;
 
 /// Files and folders of the checkout that a package holds at the same paths, so that README's links and tour work there.
-const DOCUMENTS: [&str; 7] =
-    ["README.md", "LICENSE", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", "docs", "deploy/tour.yaml"];
+const DOCUMENTS: [&str; 8] =
+    ["README.md", "CHANGELOG.md", "LICENSE", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", "docs", "deploy/tour.yaml"];
 
 /// Shells, and where Debian has their completion scripts.
 const COMPLETIONS: [(&str, &str); 3] = [
