@@ -7,7 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Directories with Markdown pages.
-const DIRECTORIES: [&str; 7] = ["", "docs", "docs/course", "docs/guides", "docs/internals", "docs/reference", "tests/peers"];
+const DIRECTORIES: [&str; 8] =
+    ["", "docs", "docs/course", "docs/guides", "docs/internals", "docs/reference", "tests", "tests/peers"];
 /// The title of the code index.
 const INDEX: &str = "# Where is X decided?";
 

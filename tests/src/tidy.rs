@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 48] = [
+pub const ARROWS: [(&str, &[&str]); 49] = [
     ("proto", &[]),
     ("lib/duration", &[]),
     ("lib/units", &["duration"]),
@@ -23,6 +23,7 @@ pub const ARROWS: [(&str, &[&str]); 48] = [
     ("lib/engine", &["host", "units"]),
     ("lib/keys", &["api", "chance", "proto"]),
     ("lib/outcomes", &[]),
+    ("lib/routes", &[]),
     ("lib/rest", &["api", "process"]),
     ("lib/traces", &["proto"]),
     ("store", &["chance", "process", "proto", "store-backup", "units"]),
@@ -30,21 +31,21 @@ pub const ARROWS: [(&str, &[&str]); 48] = [
     ("store/sim", &[]),
     ("apiserver", &["api", "cel", "chance", "keys", "process", "proto"]),
     ("scheduler", &["api", "chance", "client", "process", "proto"]),
-    ("controllers", &["api", "chance", "client", "ingress", "process"]),
+    ("controllers", &["api", "chance", "client", "outcomes", "process", "routes"]),
     ("nodeagent", &["api", "chance", "client", "disk", "engine", "nodeagent-dns", "nodeagent-docker", "nodeagent-network", "nodeagent-runtime", "outcomes", "process", "proto"]),
     ("nodeagent/runtime", &["host"]),
     ("nodeagent/network", &["api", "nodeagent-runtime", "outcomes", "process"]),
     ("nodeagent/dns", &["api", "nodeagent-network", "outcomes"]),
     ("nodeagent/docker", &["engine", "nodeagent-network", "nodeagent-runtime", "process"]),
-    ("addons/ingress", &["outcomes", "process", "rest"]),
-    ("addons/door", &["api", "client", "engine", "host", "ingress", "nodeagent-network", "process"]),
+    ("addons/ingress", &["outcomes", "process", "rest", "routes"]),
+    ("addons/door", &["api", "client", "engine", "host", "ingress", "nodeagent-network", "process", "routes"]),
     ("cluster/observer", &["process", "proto", "store", "traces"]),
     ("lib/checks", &["api", "checks-list", "proto"]),
     ("lib/checks/list", &[]),
     ("cluster", &["api", "disk", "engine", "host", "process", "proto", "rest", "terminal"]),
     ("chaos", &["api", "checks", "cluster", "databases", "disk", "engine", "host", "keys", "process", "proto", "rest", "terminal"]),
     ("cluster/diagnosis", &["api", "outcomes", "proto", "terminal"]),
-    ("cluster/diagnosis/gather", &["chaos", "cluster", "explain", "keys", "proto", "rest"]),
+    ("cluster/diagnosis/gather", &["cluster", "explain", "keys", "proto", "rest"]),
     ("chaos/simulation", &["api", "apiserver", "chance", "chaos", "checks", "cluster", "controllers", "explain-gather", "keys", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "simulator", "store", "terminal"]),
     ("cluster/snapshot", &["api", "cluster", "disk", "explain", "host", "keys", "process", "rest", "store", "terminal"]),
     ("addons/web", &["api", "chaos", "cluster", "explain", "explain-gather", "host", "keys", "process", "proto", "rest"]),
@@ -56,6 +57,20 @@ pub const ARROWS: [(&str, &[&str]); 48] = [
     ("lib/host", &[]),
     ("lib/terminal", &[]),
     ("labs", &["checks-list", "duration", "terminal", "yaml"]),
+];
+
+/// The top folders with crates, from the bottom up. A crate and its tests may use only its own folder and those of earlier rows.
+pub const FLOORS: [&[&str]; 10] = [
+    &["proto"],
+    &["lib"],
+    &["store", "labs"],
+    &["apiserver", "scheduler", "controllers", "nodeagent"],
+    &["cluster"],
+    &["chaos"],
+    &["addons"],
+    &["cli"],
+    &["tests"],
+    &["xtask"],
 ];
 
 /// Files longer than 600 lines that were so when the rule came; the list may only shrink.
@@ -106,6 +121,29 @@ pub fn forbidden_arrows(root: &Path) -> Vec<String> {
     findings
 }
 
+/// Our crates that others can use, each with its folder, from lines such as `balsa-api = { path = "lib/api" }`.
+fn packages(root: &Path) -> BTreeMap<String, String> {
+    let manifest = fs::read_to_string(root.join("Cargo.toml")).unwrap_or_default();
+    let entries = manifest.lines().filter_map(|line| line.split_once(" = { path = \""));
+    entries.filter_map(|(name, rest)| Some((name.to_owned(), rest.split('"').next()?.to_owned()))).collect()
+}
+
+/// Arrows between top folders that do not point down in [`FLOORS`]. A folder that is not there may use no other.
+pub fn folders_out_of_order(root: &Path) -> Vec<String> {
+    let packages = packages(root);
+    let top = |path: &str| path.split('/').next().unwrap_or_default().to_owned();
+    let floor = |folder: &str| FLOORS.iter().position(|row| row.contains(&folder));
+    let mut findings = Vec::new();
+    for path in files(root).iter().filter_map(|path| path.to_str()).filter(|path| path.ends_with("/Cargo.toml")) {
+        let own = top(path);
+        let manifest = fs::read_to_string(root.join(path)).unwrap_or_default();
+        let used = manifest.lines().filter_map(|line| packages.get(line.split(['.', ' ']).next()?));
+        let upward = used.filter(|used| top(used) != own && floor(&top(used)) >= floor(&own));
+        findings.extend(upward.map(|used| format!("{path} uses {used}, which is not below it in FLOORS")));
+    }
+    findings
+}
+
 /// Dependencies that one of our crates, built by itself, would have with other features than the whole workspace has: cargo would
 /// compile them, and all that use them, once more.
 pub fn uneven_features(root: &Path) -> Vec<String> {
@@ -119,15 +157,9 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).filter(|line| !line.contains(" (/")).collect()
     };
     let whole = features(&["--workspace"]);
-    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "lib/mark", "lib/skip", "lib/host", "lib/terminal", "lib/checks/list", "lib/duration", "lib/yaml", "labs"].contains(member)).map(|(member, _)| match *member {
-        "cli" => "balsa".to_owned(),
-        "cluster/diagnosis" => "balsa-explain".to_owned(),
-        "cluster/diagnosis/gather" => "balsa-explain-gather".to_owned(),
-        "chaos/simulation" => "balsa-sim".to_owned(),
-        other => {
-            let name = ["addons/", "cluster/", "lib/"].iter().find_map(|group| other.strip_prefix(group)).unwrap_or(other);
-            format!("balsa-{}", name.replace('/', "-"))
-        }
+    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "lib/mark", "lib/skip", "lib/host", "lib/terminal", "lib/checks/list", "lib/duration", "lib/yaml", "labs", "proto"].contains(member)).map(|(member, _)| {
+        let manifest = fs::read_to_string(root.join(member).join("Cargo.toml")).unwrap_or_default();
+        manifest.split("name = \"").nth(1).and_then(|rest| rest.split('"').next()).unwrap_or_default().to_owned()
     });
     let uneven = members.flat_map(|member| {
         let own = features(&["--package", &member]);

@@ -25,6 +25,19 @@ fn crates_point_one_way() {
 }
 
 #[test]
+fn folders_point_one_way() {
+    none(tidy::folders_out_of_order(&repository()));
+
+    let root = tempfile::tempdir().expect("a folder");
+    fs::copy(repository().join("Cargo.toml"), root.path().join("Cargo.toml")).expect("copied");
+    fs::create_dir(root.path().join("controllers")).expect("made");
+    let manifest = "balsa-api.workspace = true\nbalsa-ingress.workspace = true\n";
+    fs::write(root.path().join("controllers/Cargo.toml"), manifest).expect("written");
+    let expected = "controllers/Cargo.toml uses addons/ingress, which is not below it in FLOORS";
+    assert_eq!(tidy::folders_out_of_order(root.path()), [expected]);
+}
+
+#[test]
 fn modules_point_one_way() {
     none(balsa_tests::module_cycles::findings(&repository()));
 }
