@@ -166,7 +166,7 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         let other: Vec<String> = own.difference(&whole).map(|line| format!("{member} alone has {line}")).collect();
         other
     });
-    uneven.map(|finding| format!("{finding}: name the features of both in lib/features/Cargo.toml")).collect()
+    uneven.map(|finding| format!("{finding}: run `cargo hakari generate`")).collect()
 }
 
 /// Files whose head does not say what they are about.
