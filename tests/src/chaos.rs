@@ -35,8 +35,7 @@ impl Bench {
     }
 
     pub fn apply(&self, manifest: &str) {
-        let said = self.cluster.kubectl_with_input(&["apply", "-n", &self.namespace.name], manifest);
-        assert!(said.success, "{}", said.err);
+        self.cluster.apply_in(&self.namespace.name, manifest);
     }
 
     /// Applies a manifest and waits for a workload of it, such as `deployment/web`.

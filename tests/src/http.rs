@@ -38,6 +38,14 @@ impl Connection {
     }
 }
 
+/// One request of HTTP/1.0 to a port of this machine. Returns the response with its head.
+pub fn get(port: u16, path: &str) -> io::Result<String> {
+    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
+    stream.set_read_timeout(Some(Duration::from_secs(5)))?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+    io::read_to_string(stream)
+}
+
 /// Repeats `GET /` on new connections until the response has this text.
 pub fn until(address: &str, host: &str, text: &str) -> String {
     wait_for(&format!("{text:?} from {host} at {address}"), Duration::from_secs(90), || {

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::{Said, docker, kubectl_program, run, wait_for};
+use crate::snapshot::deployment;
+use crate::{Said, docker, kubectl_program, run, wait_output, wait_success};
 
 /// The flags of the smallest cluster.
 pub const SMALL: [&str; 6] = ["--stores", "1", "--apiservers", "1", "--nodes", "1"];
@@ -136,20 +137,12 @@ impl Laptop {
 
     /// Runs it, and expects success. Returns all that it printed.
     pub fn ok(&self, verb: &str, words: &[&str]) -> String {
-        let said = run(&mut self.command(verb, words));
-        assert!(said.success, "{verb} {words:?}: {}{}", said.out, said.err);
-        said.out + &said.err
+        run(&mut self.command(verb, words)).expect_success().printed()
     }
 
     /// Runs it, and expects it to fail with this text.
     pub fn refused(&self, verb: &str, words: &[&str], cause: &str) {
-        let said = run(&mut self.command(verb, words));
-        assert!(
-            said.code == 1 && said.err.contains(cause),
-            "{verb} {words:?} did not fail with {cause:?}: {}{}",
-            said.out,
-            said.err
-        );
+        run(&mut self.command(verb, words)).expect_refusal(cause);
     }
 
     /// kubectl with the user's kubeconfig and the cluster's context.
@@ -161,10 +154,7 @@ impl Laptop {
 
     /// Repeats a kubectl command until it succeeds and its output has this text.
     pub fn until(&self, words: &[&str], text: &str) -> String {
-        wait_for(&format!("kubectl {words:?}"), Duration::from_secs(120), || {
-            let said = self.kubectl(words);
-            if said.success && said.out.contains(text) { Ok(said.out) } else { Err(said.out + &said.err) }
-        })
+        wait_output(text, Duration::from_secs(120), || self.kubectl(words))
     }
 
     /// Applies an object, as soon as the cluster takes it.
@@ -178,12 +168,11 @@ impl Laptop {
     pub fn keep_note(&self, name: &str, node: &str) {
         self.apply(&json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name},
             "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}}));
-        self.apply(&json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": {
-            "selector": {"matchLabels": {"app": name}}, "template": {"metadata": {"labels": {"app": name}}, "spec": {
-                "nodeSelector": {"kubernetes.io/hostname": node}, "terminationGracePeriodSeconds": 1,
-                "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": name}}],
-                "containers": [{"name": "c", "image": "balsa/busybox:1", "command": ["sleep", "9999"],
-                    "volumeMounts": [{"name": "v", "mountPath": "/v"}]}]}}}}));
+        let pod = json!({"nodeSelector": {"kubernetes.io/hostname": node}, "terminationGracePeriodSeconds": 1,
+            "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": name}}],
+            "containers": [{"name": "c", "image": "balsa/busybox:1", "command": ["sleep", "9999"],
+                "volumeMounts": [{"name": "v", "mountPath": "/v"}]}]});
+        self.apply(&deployment(name, &pod));
         self.until(&["exec", &format!("deployment/{name}"), "--", "sh", "-c", &format!("echo {name} >/v/note")], "");
     }
 
@@ -194,10 +183,7 @@ impl Laptop {
 
     /// Waits until `status` finds the cluster sound. Returns the roles of its stores, sorted.
     pub fn roles(&self) -> Vec<String> {
-        let screen = wait_for("a sound cluster", Duration::from_secs(60), || {
-            let said = run(&mut self.command("status", &[]));
-            if said.success { Ok(said.out) } else { Err(said.out + &said.err) }
-        });
+        let screen = wait_success("a sound cluster", Duration::from_secs(60), || run(&mut self.command("status", &[])));
         let stores = screen.lines().filter(|line| line.starts_with("store"));
         let mut roles: Vec<String> = stores.filter_map(|line| line.split_whitespace().nth(1)).map(str::to_owned).collect();
         roles.sort();
@@ -218,16 +204,15 @@ impl Laptop {
         let (name, project) = (self.database(), format!("com.docker.compose.project={}", self.name));
         let labels = ["-l", &project, "-l", "com.docker.compose.service=db", "-l", "com.docker.compose.config-hash=1"];
         let rest = ["--network=none", "--pull=never", "-v", "/var/lib/db", "balsa/busybox:1", "sleep", "99999"];
-        let said = docker(&[&["run", "-d", "--name", &name], &labels[..], &rest].concat());
-        assert!(said.success, "{}", said.err);
+        docker(&[&["run", "-d", "--name", &name], &labels[..], &rest].concat()).expect_success();
     }
 
     /// The user's things: files, the kubeconfig's own entries as kubectl reads them, the database container and its volume.
     pub fn belongings(&self) -> String {
         let view = run(Command::new(kubectl_program())
             .args(["config", "view", "--raw", "-o", "json", "--kubeconfig"])
-            .arg(self.home.join("real")));
-        assert!(view.success, "kubectl cannot read the user's kubeconfig: {}", view.err);
+            .arg(self.home.join("real")))
+        .expect_success();
         let config: Value = serde_json::from_str(&view.out).expect("JSON");
         let own =
             ["clusters", "users", "contexts"].map(|list| config[list].as_array()?.iter().find(|entry| entry["name"] == "work"));

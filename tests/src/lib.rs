@@ -3,12 +3,16 @@
 //! The cluster is brought up by `cargo balsa test`, which says where it is in the environment; a test that is run
 //! without one says so and fails, it is never skipped.
 
+use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 pub use balsa_mark::mark;
+pub use said::{Said, run, run_with_input};
 use serde_json::Value;
+pub use wait::{wait_for, wait_output, wait_success, wait_text, wait_until};
 
 pub mod chaos;
 pub mod doc_references;
@@ -19,10 +23,12 @@ pub mod other_user;
 pub mod page;
 pub mod raw_calls;
 pub mod rules_once;
+mod said;
 pub mod snapshot;
 pub mod tidy;
 pub mod tour;
 pub mod transcript;
+mod wait;
 
 /// The cluster under test.
 #[derive(Debug, Clone)]
@@ -69,34 +75,20 @@ impl Drop for Background {
     }
 }
 
-/// What a program said.
-#[derive(Debug, Clone)]
-pub struct Said {
-    /// Whether it exited with 0.
-    pub success: bool,
-    /// Exit code; −1 where a signal ended it.
-    pub code: i32,
-    /// Standard output.
-    pub out: String,
-    /// Standard error.
-    pub err: String,
+/// The first lines that a program prints. Then it is killed.
+pub fn first_lines(command: &mut Command, count: usize) -> Vec<String> {
+    let mut process = Background::start(command.stdout(Stdio::piped()));
+    let out = BufReader::new(process.0.stdout.take().expect("piped"));
+    out.lines().take(count).map(|line| line.expect("text")).collect()
 }
 
-impl From<Output> for Said {
-    fn from(output: Output) -> Self {
-        Self {
-            success: output.status.success(),
-            code: output.status.code().unwrap_or(-1),
-            out: String::from_utf8_lossy(&output.stdout).into_owned(),
-            err: String::from_utf8_lossy(&output.stderr).into_owned(),
-        }
+/// Sets a flag when it is dropped, so that a test's threads end also when it fails.
+pub struct Stop<'a>(pub &'a AtomicBool);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
     }
-}
-
-/// Runs a program to its end.
-pub fn run(command: &mut Command) -> Said {
-    let shown = format!("{command:?}");
-    command.output().unwrap_or_else(|error| panic!("cannot run {shown}: {error}")).into()
 }
 
 /// The kubectl to test with: the newest that is at hand.
@@ -140,21 +132,6 @@ pub fn port(variable: &str) -> u16 {
 fn patient(word: &str) -> String {
     let seconds = word.strip_prefix("--timeout=").and_then(|rest| rest.strip_suffix('s')?.parse::<u32>().ok());
     seconds.map_or_else(|| word.to_owned(), |seconds| format!("--timeout={}s", seconds * patience()))
-}
-
-/// Asks `condition` again until it gives something; panics with its last word after `limit`.
-pub fn wait_for<T>(what: &str, limit: Duration, mut condition: impl FnMut() -> Result<T, String>) -> T {
-    let limit = limit * patience();
-    let started = Instant::now();
-    loop {
-        // Each call of kubectl takes 60 ms of CPU from the tests beside this one, so a long wait asks less often.
-        let pause = (started.elapsed() / 10).clamp(Duration::from_millis(100), Duration::from_millis(500));
-        match condition() {
-            Ok(value) => return value,
-            Err(last) if started.elapsed() > limit => panic!("{what}: not within {limit:?}; last seen: {last}"),
-            Err(_) => std::thread::sleep(pause * patience()),
-        }
-    }
 }
 
 impl Cluster {
@@ -222,33 +199,23 @@ impl Cluster {
 
     /// Runs kubectl and expects success; gives its output.
     pub fn kubectl_ok(&self, words: &[&str]) -> String {
-        let said = self.kubectl(words);
-        assert!(said.success, "kubectl {}: exit {}\n{}{}", words.join(" "), said.code, said.out, said.err);
-        said.out
+        self.kubectl(words).expect_success().out
     }
 
     /// Feeds a manifest to `kubectl WORDS -f -`.
     pub fn kubectl_with_input(&self, words: &[&str], input: &str) -> Said {
-        use std::io::Write as _;
-        let mut child = self
-            .kubectl_command(words)
-            .args(["-f", "-"])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("kubectl");
         // The comment keeps older kubectls from taking a manifest in flow style for JSON.
-        let input = format!("# a manifest\n{input}");
-        child.stdin.take().expect("piped").write_all(input.as_bytes()).expect("kubectl reads its input");
-        child.wait_with_output().expect("kubectl").into()
+        run_with_input(self.kubectl_command(words).args(["-f", "-"]), &format!("# a manifest\n{input}"))
     }
 
     /// `kubectl apply -f -`, expecting success.
     pub fn apply(&self, manifest: &str) -> String {
-        let said = self.kubectl_with_input(&["apply"], manifest);
-        assert!(said.success, "kubectl apply: {}{}", said.out, said.err);
-        said.out
+        self.kubectl_with_input(&["apply"], manifest).expect_success().out
+    }
+
+    /// The same in a namespace.
+    pub fn apply_in(&self, namespace: &str, manifest: &str) -> String {
+        self.kubectl_with_input(&["apply", "-n", namespace], manifest).expect_success().out
     }
 
     /// An object as JSON.
@@ -258,6 +225,14 @@ impl Cluster {
             return Err(said.err);
         }
         serde_json::from_str(&said.out).map_err(|error| error.to_string())
+    }
+
+    /// Repeats [`Self::get`] until `holds` accepts the object, and returns it.
+    pub fn wait_object(&self, what: &str, limit: Duration, words: &[&str], holds: impl Fn(&Value) -> bool) -> Value {
+        wait_for(what, limit, || {
+            let object = self.get(words)?;
+            if holds(&object) { Ok(object) } else { Err(object.to_string()) }
+        })
     }
 
     /// Waits until a pod is in a phase.
@@ -270,8 +245,7 @@ impl Cluster {
 
     /// A namespace of the test's own, with its default service account there; gone when dropped.
     pub fn namespace(&self, name: &str) -> Namespace {
-        let said = self.kubectl(&["create", "namespace", name]);
-        assert!(said.success, "{}", said.err);
+        self.kubectl(&["create", "namespace", name]).expect_success();
         wait_for("the namespace's service account", Duration::from_secs(60), || {
             self.get(&["serviceaccount", "default", "-n", name])
         });

@@ -11,9 +11,7 @@ const NOBODY: u32 = 65534;
 
 /// Where the engine keeps a volume.
 pub fn volume_folder(name: &str) -> PathBuf {
-    let said = docker(&["volume", "inspect", "--format", "{{.Mountpoint}}", name]);
-    assert!(said.success, "{}", said.err);
-    said.out.trim().into()
+    docker(&["volume", "inspect", "--format", "{{.Mountpoint}}", name]).expect_success().out.trim().into()
 }
 
 /// The paths below a folder that the user can read or change. Root lists them, so a folder need only be searchable.

@@ -81,9 +81,7 @@ impl Laptop {
 
     /// Runs it, and expects success. Returns all that it printed.
     pub fn snapshot(&self, words: &[&str]) -> String {
-        let said = run(&mut self.snapshot_command(words));
-        assert!(said.success, "snapshot {words:?}: {}{}", said.out, said.err);
-        said.out + &said.err
+        run(&mut self.snapshot_command(words)).expect_success().printed()
     }
 
     /// Runs it, and expects an error message with this text.

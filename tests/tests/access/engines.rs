@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use balsa_tests::laptop::{Laptop, SMALL};
 use balsa_tests::snapshot::{IDLE, deployment, pod_with_volume};
-use balsa_tests::{Background, kubectl_program, run, wait_for};
+use balsa_tests::{Background, kubectl_program, run, wait_for, wait_success};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
@@ -72,16 +72,13 @@ fn clusters_of_one_name_leave_each_other_alone() {
     let before = container();
 
     let second = Second::start(&laptop);
-    let said = second.balsa("up", &SMALL);
-    assert!(said.success, "{}", said.err);
+    second.balsa("up", &SMALL).expect_success();
     let manifest = laptop.home.join("idle.json");
     fs::write(&manifest, deployment("idle", &pod).to_string()).expect("a manifest");
     assert!(run(second.command(kubectl_program()).arg("apply").arg("-f").arg(&manifest)).success);
-    let parent = wait_for("the second cluster's pod", Duration::from_secs(120), || {
-        let inspect = "docker inspect -f '{{.HostConfig.CgroupParent}}' $(docker ps -q -f label=balsa.container=c)";
-        let said = run(second.command("sh").args(["-c", inspect]));
-        if said.success { Ok(said.out) } else { Err(said.err) }
-    });
+    let inspect = "docker inspect -f '{{.HostConfig.CgroupParent}}' $(docker ps -q -f label=balsa.container=c)";
+    let look = || run(second.command("sh").args(["-c", inspect]));
+    let parent = wait_success("the second cluster's pod", Duration::from_secs(120), look);
     // In the first cluster's cgroup, each agent would end the other's pods as leftovers within two minutes.
     assert!(parent.contains("twice."), "{parent}");
     drop(second);

@@ -55,8 +55,7 @@ fn another_user_gets_nothing(laptop: &Laptop, state: Option<&Path>) {
     // Each test has a process of its own.
     umask(Mode::empty());
     let mut up = laptop.command("up", &SMALL);
-    let said = run(up.args(state.map(|state| format!("--state={}", state.display()))));
-    assert!(said.success, "{}", said.err);
+    run(up.args(state.map(|state| format!("--state={}", state.display())))).expect_success();
     plant(laptop);
     assert_eq!(pod_has_its_files(laptop), "tmpfs");
     let snapshot = Snapshot::save(laptop, "secret");

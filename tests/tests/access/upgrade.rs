@@ -14,8 +14,7 @@ fn an_upgrade_closes_a_released_cluster_and_keeps_its_pods() {
         return balsa_skip::skip("needs the previous release");
     };
     let state = state_of(&laptop);
-    let said = run(laptop.start(released).args(["up", "--cluster", &laptop.name]).args(SMALL).arg("--state").arg(&state));
-    assert!(said.success, "{}", said.err);
+    run(laptop.start(released).args(["up", "--cluster", &laptop.name]).args(SMALL).arg("--state").arg(&state)).expect_success();
     plant(&laptop);
     assert!(open_paths(&state).iter().any(|path| path.ends_with("/password")), "the release was closed already");
     let container = || laptop.until(&["get", "pods", "-o", "jsonpath={..containerStatuses[0].containerID}"], "://");

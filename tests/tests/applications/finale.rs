@@ -13,11 +13,7 @@ fn finale(name: &str, old: &str, new: &str) -> Option<Run> {
     image::ensure()?;
     let (bench, desk) = (Bench::new(name), tempfile::tempdir().expect("a folder"));
     let work = desk.path().join("raft");
-    let lab = |words: &[&str]| {
-        let said = run(balsa_tests::program().arg("lab").args(words).arg("--dir").arg(&work));
-        assert!(said.success, "{}", said.err);
-        said.out
-    };
+    let lab = |words: &[&str]| run(balsa_tests::program().arg("lab").args(words).arg("--dir").arg(&work)).expect_success().out;
     lab(&["start", "11"]);
     let solution = fs::read_to_string(repository().join("labs/solutions/raft/lab.py")).expect("the solution");
     assert!(solution.contains(old), "{old}");
@@ -28,8 +24,7 @@ fn finale(name: &str, old: &str, new: &str) -> Option<Run> {
         let line = line.replace("docker build", "docker build --build-arg PYTHON=chaos-examples:1");
         let mut shell = Command::new("sh");
         shell.args(["-c", &line.replacen("kubectl", "\"$0\"", 1)]).arg(bench.cluster.kubectl_command(&[]).get_program());
-        let said = run(shell.current_dir(&work).env("KUBECONFIG", bench.cluster.state.join("kubeconfig")));
-        assert!(said.success, "{line}: {}", said.err);
+        run(shell.current_dir(&work).env("KUBECONFIG", bench.cluster.state.join("kubeconfig"))).expect_success();
     }
     let result = Run::of_file(&bench.cluster, &work.join("finale/experiment.yaml"), &[]);
     bench.cluster.kubectl_ok(&["delete", "namespace", "raft-finale"]);

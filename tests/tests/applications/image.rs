@@ -33,7 +33,6 @@ pub fn ensure() -> Option<()> {
         balsa_skip::skip(format!("{missing} is not installed"));
         return None;
     }
-    let said = run(Command::new("sh").args(["-c", SCRIPT, ""]).args(PROGRAMS).current_dir(repository()));
-    assert!(said.success, "{}", said.err);
+    run(Command::new("sh").args(["-c", SCRIPT, ""]).args(PROGRAMS).current_dir(repository())).expect_success();
     Some(())
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::{Background, wait_for};
+use balsa_tests::{Background, wait_until};
 
 use super::Bench;
 
@@ -23,10 +23,7 @@ fn a_partition_holds_through_the_port_of_every_node() {
         bench.shell(pod, &line).lines().count()
     };
     let until = |pod: &str, wanted: usize| {
-        wait_for(&format!("{wanted} ways from {pod}"), LIMIT, || match reached(pod) {
-            count if count == wanted => Ok(()),
-            count => Err(format!("{count} ports answer")),
-        });
+        wait_until(&format!("{wanted} ways from {pod}"), LIMIT, || reached(pod), |count| *count == wanted);
     };
     let count = nodes.split(' ').count();
     assert!(count > 1, "{nodes}");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::{Cluster, wait_for};
+use balsa_tests::{Cluster, wait_for, wait_until};
 use serde_json::{Value, json};
 
 use super::chance::Chance;
@@ -134,10 +134,8 @@ fn killing_the_leading_scheduler_while_it_binds_loses_no_pod() {
     std::thread::scope(|scope| {
         scope.spawn(|| cluster.kubectl_with_input(&["apply", "-n", ns], &list.to_string()));
         // When the first of them is bound, others are on their way.
-        wait_for("a pod that is bound", Duration::from_secs(30), || {
-            let bound = items(&cluster, &["pods", "-n", ns]).iter().any(|pod| pod["spec"]["nodeName"].is_string());
-            if bound { Ok(()) } else { Err("none yet".to_owned()) }
-        });
+        let look = || items(&cluster, &["pods", "-n", ns]);
+        wait_until("a pod that is bound", Duration::from_secs(30), look, |pods| pods.iter().any(|pod| pod["spec"]["nodeName"].is_string()));
         super::kill(&cluster, &leader);
     });
     for number in 0..12 {

@@ -5,7 +5,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use balsa_tests::chaos::Run;
-use balsa_tests::{Cluster, docker, wait_for};
+use balsa_tests::{Cluster, docker, wait_for, wait_success};
 
 use super::process;
 
@@ -19,9 +19,8 @@ pub fn start(cluster: &Cluster, verb: &str, words: &[&str]) -> Child {
 
 /// Leaves the cluster healthy for the next test.
 fn await_steady_state(cluster: &Cluster) {
-    wait_for("a healthy cluster", Duration::from_secs(180), || {
-        let said = cluster.balsa("chaos", &["--for", "5s", "--only", "clock-skew", "--target", "store1"]);
-        if said.success { Ok(()) } else { Err(said.err + &said.out) }
+    wait_success("a healthy cluster", Duration::from_secs(180), || {
+        cluster.balsa("chaos", &["--for", "5s", "--only", "clock-skew", "--target", "store1"])
     });
 }
 

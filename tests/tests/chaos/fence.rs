@@ -42,8 +42,7 @@ fn a_paused_schedulers_binding_is_refused_in_its_successors_term() {
     let mut partition = start(&cluster, "fault", &fault);
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "late-binding"},
         "spec": {"terminationGracePeriodSeconds": 0, "containers": [{"name": "c", "image": "balsa/busybox:1", "command": ["sleep", "3600"]}]}});
-    let created = cluster.kubectl_with_input(&["create", "-n", ns], &pod.to_string());
-    assert!(created.success, "{created:?}");
+    cluster.kubectl_with_input(&["create", "-n", ns], &pod.to_string()).expect_success();
     // The successor must not bind the pod itself.
     cluster.kubectl_ok(&["cordon", "-l", "kubernetes.io/hostname"]);
     let frozen = Frozen::new(&cluster, &deposed);

@@ -1,21 +1,12 @@
 //! The leading store is killed under a writing client.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use balsa_tests::{Cluster, wait_for};
+use balsa_tests::{Cluster, Stop, wait_for, wait_success};
 
 use super::{create_pods, kill, leading_store, running_pods};
-
-/// Stops the client, also when the test fails.
-struct Stop<'a>(&'a AtomicBool);
-
-impl Drop for Stop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
 
 #[balsa_tests::mark(quick)]
 #[test]
@@ -41,8 +32,5 @@ fn a_killed_leader_of_the_store_loses_no_acknowledged_pod() {
         let running = running_pods(&cluster, &namespace.name, "")?;
         acknowledged.iter().find(|name| !running.contains_key(*name)).map_or(Ok(()), |name| Err(format!("{name} is missing")))
     });
-    wait_for("a sound cluster", Duration::from_secs(90), || {
-        let said = cluster.balsa("status", &[]);
-        if said.success { Ok(()) } else { Err(said.out + &said.err) }
-    });
+    wait_success("a sound cluster", Duration::from_secs(90), || cluster.balsa("status", &[]));
 }

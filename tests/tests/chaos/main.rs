@@ -25,8 +25,7 @@ struct Frozen(String);
 impl Frozen {
     fn new(cluster: &Cluster, node: &str) -> Self {
         let container = cluster.container(node);
-        let said = docker(&["pause", &container]);
-        assert!(said.success, "{}", said.err);
+        docker(&["pause", &container]).expect_success();
         Self(container)
     }
 }

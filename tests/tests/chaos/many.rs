@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use balsa_tests::{Cluster, docker, wait_for};
+use balsa_tests::{Cluster, docker, wait_for, wait_success, wait_until};
 use serde_json::{Value, json};
 
 use super::chance::Chance;
@@ -36,15 +36,13 @@ fn create(cluster: &Cluster, ns: &str, steady: u64, changing: u64) {
         .collect();
     items.push(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "changing"}, "spec": {"replicas": changing,
         "selector": {"matchLabels": {"app": "changing"}}, "template": {"metadata": {"labels": {"app": "changing"}}, "spec": spec()}}}));
-    let said = cluster.kubectl_with_input(&["create", "-n", ns], &json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string());
-    assert!(said.success, "{}", said.err);
+    cluster.kubectl_with_input(&["create", "-n", ns], &json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string()).expect_success();
 }
 
 /// The API's published port and the cluster's DNS names depend on the engine, which may just have been killed.
 fn scale(cluster: &Cluster, ns: &str, replicas: u64) {
-    wait_for("the Deployment to be scaled", Duration::from_secs(60), || {
-        let said = cluster.kubectl(&["scale", "deployment/changing", "-n", ns, "--replicas", &replicas.to_string()]);
-        if said.success { Ok(()) } else { Err(said.err) }
+    wait_success("the Deployment to be scaled", Duration::from_secs(60), || {
+        cluster.kubectl(&["scale", "deployment/changing", "-n", ns, "--replicas", &replicas.to_string()])
     });
 }
 
@@ -82,8 +80,7 @@ fn havoc(cluster: &Cluster, ns: &str, changing: u64, engine: Option<&Engine>, ch
 fn of_the_engine(cluster: &Cluster, ns: &str) -> BTreeMap<String, (usize, usize)> {
     let labels = [format!("label=balsa.cluster={}", cluster.name), format!("label=balsa.pod.namespace={ns}")];
     let format = r#"{{.Label "balsa.pod.uid"}} {{.Label "balsa.container"}} {{.State}}"#;
-    let said = docker(&["ps", "--all", "--filter", &labels[0], "--filter", &labels[1], "--format", format]);
-    assert!(said.success, "{}", said.err);
+    let said = docker(&["ps", "--all", "--filter", &labels[0], "--filter", &labels[1], "--format", format]).expect_success();
     let mut found = BTreeMap::<String, (usize, usize)>::new();
     for line in said.out.lines() {
         let [uid, container, state] = line.split(' ').collect::<Vec<_>>()[..] else { continue };
@@ -256,9 +253,6 @@ fn agents_and_the_engine_die_for_minutes_and_nothing_is_lost_or_left() {
     });
     nothing_left_over(&cluster, engine.as_ref(), &volumes_before);
     cluster.kubectl_ok(&["delete", "deployment,pods", "--all", "-n", ns, &format!("--timeout={}s", 120 + pods)]);
-    wait_for("no container of them", Duration::from_secs(60), || {
-        let found = of_the_engine(&cluster, ns);
-        if found.is_empty() { Ok(()) } else { Err(format!("{found:?}")) }
-    });
+    wait_until("no container of them", Duration::from_secs(60), || of_the_engine(&cluster, ns), |found| found.is_empty());
     nothing_left_over(&cluster, engine.as_ref(), &volumes_before);
 }

@@ -58,7 +58,7 @@ impl Shop {
     fn new(name: &str) -> Self {
         let cluster = Cluster::under_test();
         let shop = Self { namespace: cluster.namespace(name), cluster };
-        assert!(shop.cluster.kubectl_with_input(&["apply", "-n", name], SHOP).success);
+        shop.cluster.apply_in(name, SHOP);
         until("the shop to answer", false, || shop.is_down());
         shop
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::{Cluster, docker, wait_for};
+use balsa_tests::{Cluster, docker, wait_for, wait_success, wait_text, wait_until};
 
 /// A node's agent is stopped and the node marked out of service; whatever happens, it comes back.
 struct Dead<'a>(&'a Cluster, String);
@@ -34,24 +34,18 @@ fn a_stateful_set_keeps_its_volumes_over_a_nodes_death() {
     let node = before["spec"]["nodeName"].as_str().expect("a node").to_owned();
     let dead = Dead(&cluster, node.clone());
     docker(&["stop", "-t", "0", &cluster.container(&node)]);
-    wait_for("the node is lost", Duration::from_secs(120), || {
-        let table = cluster.kubectl_ok(&["get", "node", &node]);
-        if table.contains("NotReady") { Ok(()) } else { Err(table) }
-    });
+    wait_text("NotReady", Duration::from_secs(120), || cluster.kubectl_ok(&["get", "node", &node]));
     cluster.kubectl_ok(&["taint", "node", &node, "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"]);
-    wait_for("it runs elsewhere", Duration::from_secs(120), || {
-        let pod = cluster.get(&["pod", "db-0", "-n", ns])?;
+    cluster.wait_object("it runs elsewhere", Duration::from_secs(120), &["pod", "db-0", "-n", ns], |pod| {
         let moved = pod["metadata"]["uid"] != before["metadata"]["uid"] && pod["spec"]["nodeName"] != node;
-        if moved && pod["status"]["phase"] == "Running" { Ok(()) } else { Err(pod.to_string()) }
+        moved && pod["status"]["phase"] == "Running"
     });
     let starts = cluster.kubectl_ok(&["exec", "db-0", "-n", ns, "--", "cat", "/data/starts"]);
     assert_eq!(starts.lines().filter(|line| *line == "db-0").count(), 2, "both wrote to one volume: {starts}");
     assert_eq!(volume(), bound);
     drop(dead);
-    wait_for("the node is back", Duration::from_secs(60), || {
-        let table = cluster.kubectl_ok(&["get", "node", &node]);
-        if table.contains("NotReady") { Err(table) } else { Ok(()) }
-    });
+    let look = || cluster.kubectl_ok(&["get", "node", &node]);
+    wait_until("the node is back", Duration::from_secs(60), look, |table| !table.contains("NotReady"));
 }
 
 #[test]
@@ -68,9 +62,8 @@ fn a_pod_without_containers_that_is_deleted_while_its_agent_is_down_leaves_no_fi
         cluster.kubectl_with_input(&["apply", "-n", ns], &pod);
         let uid = cluster.kubectl_ok(&["get", "pod", name, "-n", ns, "-o", "jsonpath={.metadata.uid}"]);
         let directory = format!("nodes/node1/pods/{}", uid.trim());
-        wait_for("the emptyDir", Duration::from_secs(60), || {
-            let said = cluster.as_root(&format!("touch {directory}/volumes/data/file"));
-            if said.success { Ok(()) } else { Err(said.err) }
+        wait_success("the emptyDir", Duration::from_secs(60), || {
+            cluster.as_root(&format!("touch {directory}/volumes/data/file"))
         });
         directory
     });

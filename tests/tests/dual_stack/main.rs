@@ -25,8 +25,7 @@ fn a_service_gains_and_releases_its_second_address() {
     let namespace = cluster.namespace("families");
     let apply = |name: &str, spec: Value| apply_service(&cluster, &namespace.name, name, spec);
     let with_policy = |policy: &str| {
-        let said = apply("a", json!({"ipFamilyPolicy": policy}));
-        assert!(said.success, "{}", said.err);
+        apply("a", json!({"ipFamilyPolicy": policy})).expect_success();
         let service = cluster.get(&["service", "a", "-n", &namespace.name]).expect("the Service");
         service["spec"]["clusterIPs"].as_array().into_iter().flatten().map(|ip| text(ip).to_owned()).collect::<Vec<_>>()
     };
@@ -36,8 +35,7 @@ fn a_service_gains_and_releases_its_second_address() {
     let other_spelling = || apply("b", json!({"clusterIP": both[1].replace("::", ":0::")}));
     assert!(other_spelling().err.contains("provided IP is already allocated"));
     assert_eq!(with_policy("SingleStack"), single);
-    let said = other_spelling();
-    assert!(said.success, "{}", said.err);
+    other_spelling().expect_success();
 }
 
 #[test]
@@ -80,6 +78,5 @@ fn a_pod_is_reached_by_ipv6_from_another_node() {
 
 #[test]
 fn an_api_servers_packets_can_be_delayed() {
-    let said = Cluster::under_test().balsa("fault", &["delay", "apiserver1", "--by", "20ms", "--for", "2s"]);
-    assert!(said.success, "{}{}", said.out, said.err);
+    Cluster::under_test().balsa("fault", &["delay", "apiserver1", "--by", "20ms", "--for", "2s"]).expect_success();
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::{Cluster, wait_for};
+use balsa_tests::{Cluster, wait_for, wait_text};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
@@ -31,8 +31,7 @@ fn start_pod(cluster: &Cluster, name: &str) -> Value {
 fn answer(cluster: &Cluster, mut request: Value, outcome: &str, status: Value) {
     request["status"] = status;
     request["status"]["conditions"] = json!([{"type": outcome, "status": "True", "reason": "Test", "message": "by the test", "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
-    let said = cluster.kubectl_with_input(&["replace", "--subresource=status"], &request.to_string());
-    assert!(said.success, "{}", said.err);
+    cluster.kubectl_with_input(&["replace", "--subresource=status"], &request.to_string()).expect_success();
 }
 
 #[test]
@@ -58,9 +57,6 @@ fn a_pod_starts_with_the_certificate_that_its_signer_issues() {
     assert_eq!(KeyPair::from_pem(&read("/v/key")).unwrap().der_bytes(), asked.public_key.der_bytes());
     assert_eq!(read("/v/roots"), read("/var/run/secrets/kubernetes.io/serviceaccount/ca.crt"));
 
-    wait_for("the event of the denial", MINUTE, || {
-        let events = cluster.kubectl_ok(&["events", "-n", NAMESPACE, "--for=pod/denied"]);
-        if events.contains("permanently denied") { Ok(()) } else { Err(events) }
-    });
+    wait_text("permanently denied", MINUTE, || cluster.kubectl_ok(&["events", "-n", NAMESPACE, "--for=pod/denied"]));
     assert_eq!(cluster.get(&["pod", "denied", "-n", NAMESPACE]).unwrap()["status"]["phase"], "Pending");
 }

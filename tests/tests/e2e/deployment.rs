@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use balsa_tests::{Cluster, wait_for};
+use balsa_tests::{Cluster, wait_text};
 
 const WEB: &str = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {replicas: 3, selector: {matchLabels: {app: web}}, \
     template: {metadata: {labels: {app: web}}, spec: {terminationGracePeriodSeconds: 0, containers: [{name: c, image: 'balsa/busybox:1', \
@@ -32,20 +32,10 @@ fn three_replicas_roll_out_scale_and_come_back_when_deleted() {
         assert!(page.contains("this page comes from a pod"), "{page}");
     }
     cluster.kubectl_ok(&["delete", "pod", from, "-n", ns]);
-    wait_for("three ready again", Duration::from_secs(60), || {
-        let table = cluster.kubectl_ok(&["get", "deployment", "web", "-n", ns]);
-        if table.contains("3/3") { Ok(()) } else { Err(table) }
-    });
+    wait_text("3/3", Duration::from_secs(60), || cluster.kubectl_ok(&["get", "deployment", "web", "-n", ns]));
     cluster.kubectl_ok(&["scale", "deployment/web", "--replicas=1", "-n", ns]);
-    wait_for("one left", Duration::from_secs(60), || {
-        let pods = cluster.get(&["pods", "-l", "app=web", "-n", ns])?;
-        let left = pods["items"].as_array().map_or(0, Vec::len);
-        if left == 1 { Ok(()) } else { Err(format!("{left} pods")) }
-    });
+    let count = |list: &serde_json::Value| list["items"].as_array().map_or(0, Vec::len);
+    cluster.wait_object("one left", Duration::from_secs(60), &["pods", "-l", "app=web", "-n", ns], |pods| count(pods) == 1);
     cluster.kubectl_ok(&["delete", "deployment", "web", "-n", ns]);
-    wait_for("its pods collected", Duration::from_secs(60), || {
-        let pods = cluster.get(&["pods,replicasets", "-n", ns])?;
-        let left = pods["items"].as_array().map_or(0, Vec::len);
-        if left == 0 { Ok(()) } else { Err(format!("{left} objects")) }
-    });
+    cluster.wait_object("its pods collected", Duration::from_secs(60), &["pods,replicasets", "-n", ns], |all| count(all) == 0);
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use balsa_process::identity::Actor;
 use balsa_process::pki::{Authority, signing_key_pem};
-use balsa_tests::{Background, Cluster, Said, program, repository, run, wait_for};
+use balsa_tests::{Background, Cluster, Said, program, repository, run, wait_until};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -25,9 +25,7 @@ struct Environment {
 }
 
 fn assets(folder: &Path, flags: &[&str]) -> PathBuf {
-    let said = run(program().arg("envtest").args(flags).env("XDG_CACHE_HOME", folder));
-    assert!(said.success, "{}", said.err);
-    said.out.trim_end_matches('\n').into()
+    run(program().arg("envtest").args(flags).env("XDG_CACHE_HOME", folder)).expect_success().out.trim_end_matches('\n').into()
 }
 
 impl Environment {
@@ -72,10 +70,8 @@ impl Environment {
     }
 
     fn wait(&self, words: &str, expected: &str) {
-        wait_for(words, LIMIT, || {
-            let said = self.cluster.kubectl(&Vec::from_iter(words.split(' ')));
-            if said.success && said.out.trim() == expected { Ok(()) } else { Err(said.out + &said.err) }
-        });
+        let look = || self.cluster.kubectl(&Vec::from_iter(words.split(' ')));
+        wait_until(words, LIMIT, look, |said| said.success && said.out.trim() == expected);
     }
 }
 
@@ -179,8 +175,7 @@ fn fake_nodes_run_pods_on_request() {
     environment.kubectl("create deployment web --image=none --replicas=3");
     environment.wait("get deployment web -o jsonpath={.status.readyReplicas}", "3");
 
-    let applied = environment.cluster.kubectl_with_input(&["apply"], ORDINARY);
-    assert!(applied.success, "{}", applied.err);
+    environment.cluster.apply(ORDINARY);
     environment.wait("get daemonset shop -o jsonpath={.status.numberReady}", "2");
     environment.wait("get job report -o jsonpath={.status.succeeded}", "1");
     for node in ["node1", "node2"] {

@@ -2,16 +2,11 @@
 
 use std::time::Duration;
 
-use balsa_tests::{Cluster, docker, wait_for};
+use balsa_tests::{Cluster, docker, wait_for, wait_output, wait_success};
 use serde_json::Value;
 
 fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
     object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
-}
-
-fn apply(cluster: &Cluster, ns: &str, manifest: &str) {
-    let said = cluster.kubectl_with_input(&["apply", "-n", ns], manifest);
-    assert!(said.success, "{}{}", said.out, said.err);
 }
 
 const WEB: &str = "{apiVersion: v1, kind: Pod, metadata: {name: NAME, labels: {app: NAME}}, spec: {terminationGracePeriodSeconds: 0, \
@@ -24,8 +19,7 @@ fn a_volume_marked_retain_keeps_its_data() {
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("retain");
     let ns = namespace.name.as_str();
-    apply(
-        &cluster,
+    cluster.apply_in(
         ns,
         "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: c}, spec: {accessModes: [ReadWriteOnce], \
          resources: {requests: {storage: 1Mi}}}}",
@@ -33,7 +27,7 @@ fn a_volume_marked_retain_keeps_its_data() {
     let pod = "{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {restartPolicy: Never, terminationGracePeriodSeconds: 0, \
         containers: [{name: c, image: 'balsa/busybox:1', command: [sh, -c, 'echo kept > /d/file'], volumeMounts: [{name: d, mountPath: /d}]}], \
         volumes: [{name: d, persistentVolumeClaim: {claimName: c}}]}}";
-    apply(&cluster, ns, pod);
+    cluster.apply_in(ns, pod);
     let pod = cluster.wait_phase(ns, "p", "Succeeded");
     let claim = cluster.get(&["pvc", "c", "-n", ns]).expect("the claim");
     let volume = text(&claim, "/spec/volumeName").to_owned();
@@ -60,7 +54,7 @@ fn host_paths_lead_through_the_machines_links() {
     let pod = "{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {restartPolicy: Never, terminationGracePeriodSeconds: 0, \
         containers: [{name: c, image: 'balsa/busybox:1', command: [test, -S, /docker.sock], volumeMounts: [{name: s, mountPath: /docker.sock}]}], \
         volumes: [{name: s, hostPath: {path: /var/run/docker.sock, type: Socket}}]}}";
-    apply(&cluster, ns, pod);
+    cluster.apply_in(ns, pod);
     cluster.wait_phase(ns, "p", "Succeeded");
 }
 
@@ -71,7 +65,7 @@ fn what_ended_stays_ended_when_its_container_is_removed() {
     let ns = namespace.name.as_str();
     let pod = "{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {restartPolicy: Never, terminationGracePeriodSeconds: 0, containers: [\
         {name: done, image: 'balsa/busybox:1', command: [sh, -c, 'exit 3']}, {name: stays, image: 'balsa/busybox:1', command: [sleep, '1000']}]}}";
-    apply(&cluster, ns, pod);
+    cluster.apply_in(ns, pod);
     let state = |pod: &Value, name: &str| {
         let all = pod["status"]["containerStatuses"].as_array().cloned().unwrap_or_default();
         all.into_iter().find(|one| one["name"] == name).unwrap_or_default()
@@ -86,8 +80,7 @@ fn what_ended_stays_ended_when_its_container_is_removed() {
     };
     let before = ended();
     let id = text(&before, "/containerID").trim_start_matches("docker://").to_owned();
-    let removed = docker(&["rm", &id]);
-    assert!(removed.success, "{}", removed.err);
+    docker(&["rm", &id]).expect_success();
     let said = wait_for("the log is said to be gone", Duration::from_secs(30), || {
         let said = cluster.kubectl(&["logs", "p", "-c", "done", "-n", ns]);
         if said.success { Err(said.out) } else { Ok(said.err) }
@@ -102,8 +95,8 @@ fn the_busybox_image_has_what_the_documentation_types_into_it() {
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("busybox");
     let ns = namespace.name.as_str();
-    apply(&cluster, ns, &WEB.replace("NAME", "web"));
-    apply(&cluster, ns, &BALANCED.replace("NAME", "web").replace("type: LoadBalancer, ", ""));
+    cluster.apply_in(ns, &WEB.replace("NAME", "web"));
+    cluster.apply_in(ns, &BALANCED.replace("NAME", "web").replace("type: LoadBalancer, ", ""));
     cluster.wait_phase(ns, "web", "Running");
     for (command, expected) in [
         ("nslookup kubernetes.default", "Address 1: 10.96.0.1"),
@@ -114,9 +107,8 @@ fn the_busybox_image_has_what_the_documentation_types_into_it() {
     ] {
         // Its own short name is the pod itself.
         let command = command.replace("NS", ns);
-        wait_for(&command, Duration::from_secs(30), || {
-            let said = cluster.kubectl(&["exec", "web", "-n", ns, "--", "sh", "-c", &command]);
-            if said.success && said.out.contains(expected) { Ok(()) } else { Err(format!("{}{}", said.out, said.err)) }
+        wait_output(expected, Duration::from_secs(30), || {
+            cluster.kubectl(&["exec", "web", "-n", ns, "--", "sh", "-c", &command])
         });
     }
 }
@@ -132,9 +124,8 @@ fn the_cluster_is_shown_as_it_was() {
     let then = format!("rev:{}", text(&object, "/metadata/resourceVersion"));
     cluster.kubectl_ok(&["patch", "configmap", "c", "-n", ns, "-p", r#"{"data":{"a":"now"}}"#]);
     cluster.kubectl_ok(&["delete", "configmap", "c", "-n", ns]);
-    let past = wait_for("the past has it", Duration::from_secs(30), || {
-        let said = shown(&then, &["get", "configmap", "c", "-n", ns, "-o", "json"]);
-        if said.success { Ok(said.out) } else { Err(said.err) }
+    let past = wait_success("the past has it", Duration::from_secs(30), || {
+        shown(&then, &["get", "configmap", "c", "-n", ns, "-o", "json"])
     });
     assert_eq!(serde_json::from_str::<Value>(&past).expect("JSON"), object);
     let refused = shown(&then, &["delete", "configmap", "c", "-n", ns]);

@@ -35,15 +35,11 @@ impl Helm {
     }
 
     fn ok(&self, line: &str) -> String {
-        let said = self.run(line);
-        assert!(said.success, "helm {line}: exit {}\n{}{}", said.code, said.out, said.err);
-        said.out
+        self.run(line).expect_success().out
     }
 
     fn fails(&self, line: &str) -> String {
-        let said = self.run(line);
-        assert!(!said.success, "helm {line} succeeds:\n{}", said.out);
-        said.err
+        self.run(line).expect_failure().err
     }
 
     /// Revision and state of each entry of the release's history.

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use balsa_tests::http::{Connection, until};
-use balsa_tests::{Cluster, Namespace, patience, run, wait_for};
+use balsa_tests::{Cluster, Namespace, patience, run, wait_for, wait_text, wait_until};
 use serde_json::{Value, json};
 
 /// Keeps connections alive, and answers with its pod, its readiness and the request's head.
@@ -92,10 +92,7 @@ impl Site {
     }
 
     fn await_event(&self, reason: &str) {
-        wait_for(reason, Duration::from_secs(30), || {
-            let reasons = self.kubectl(&["get", "events", "-o", "jsonpath={.items[*].reason}"]);
-            if reasons.contains(reason) { Ok(()) } else { Err(reasons) }
-        });
+        wait_text(reason, Duration::from_secs(30), || self.kubectl(&["get", "events", "-o", "jsonpath={.items[*].reason}"]));
     }
 
     fn await_rollout(&self, name: &str) {
@@ -133,10 +130,8 @@ fn each_load_balancer_has_an_address_of_its_own_and_a_port_on_localhost() {
     site.apply("v1", "Service", "taken", json!({"type": "LoadBalancer", "ports": [port]}));
     site.await_event("PublishFailed");
     site.kubectl(&["delete", "services", "--all"]);
-    wait_for("the publishers to go", Duration::from_secs(60), || {
-        let left = site.cluster.pod_containers("-lb-balancers");
-        if left.is_empty() { Ok(()) } else { Err(left.join(" ")) }
-    });
+    let look = || site.cluster.pod_containers("-lb-balancers");
+    wait_until("the publishers to go", Duration::from_secs(60), look, |left| left.is_empty());
 }
 
 #[balsa_tests::mark(quick)]

@@ -94,8 +94,7 @@ fn a_pod_scrapes_the_metrics_of_the_usual_dashboards() {
     if Command::new("curl").arg("--version").output().is_err() {
         return balsa_skip::skip("curl is not installed");
     }
-    let built = run(Command::new("sh").args(["-c", IMAGE]));
-    assert!(built.success, "{}", built.err);
+    run(Command::new("sh").args(["-c", IMAGE])).expect_success();
     let cluster = Cluster::under_test();
     let _namespace = cluster.namespace("metrics");
     let field =

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::{Cluster, wait_for};
+use balsa_tests::{Cluster, wait_for, wait_until};
 use serde_json::Value;
 
 const MANIFESTS: &str = include_str!("../engines/silent.yaml");
@@ -11,18 +11,15 @@ const MANIFESTS: &str = include_str!("../engines/silent.yaml");
 fn silent_calls_are_diagnosed_and_their_outcomes_need_the_right_to_read_the_log() {
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("outcomes");
-    let applied = cluster.kubectl_with_input(&["apply", "-n", &namespace.name], MANIFESTS);
-    assert!(applied.success, "{}", applied.err);
+    cluster.apply_in(&namespace.name, MANIFESTS);
     for (object, cause) in [
         ("pod/misspelt", "lookups of shpo by it failed"),
         ("pod/wrong-port", "to port 81 of service shop were refused"),
         ("pod/denied", "networkpolicy denied"),
         ("ingress/shop", "requests to it for /api got 404"),
     ] {
-        wait_for(cause, Duration::from_secs(120), || {
-            let said = cluster.balsa("why", &[object, "-n", &namespace.name, "--exit-code"]);
-            if said.code == 3 && said.out.contains(cause) { Ok(()) } else { Err(said.out) }
-        });
+        let look = || cluster.balsa("why", &[object, "-n", &namespace.name, "--exit-code"]);
+        wait_until(cause, Duration::from_secs(120), look, |said| said.code == 3 && said.out.contains(cause));
     }
 
     let read = || cluster.kubectl(&["get", "--as=ann", "--raw", "/api/v1/namespaces/outcomes/pods/misspelt/log?outcomes=true"]);

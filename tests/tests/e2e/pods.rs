@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::{Cluster, docker, wait_for};
+use balsa_tests::{Cluster, docker, wait_for, wait_text, wait_until};
 
 fn pod(name: &str, restart: &str, script: &str) -> String {
     format!(
@@ -62,10 +62,7 @@ fn a_crashing_container_backs_off_and_keeps_its_last_log() {
     let namespace = cluster.namespace("crash");
     let ns = namespace.name.as_str();
     cluster.kubectl_with_input(&["apply", "-n", ns], &pod("crash", "Always", "echo once more; exit 1"));
-    wait_for("CrashLoopBackOff", Duration::from_secs(60), || {
-        let table = cluster.kubectl_ok(&["get", "pod", "crash", "-n", ns]);
-        if table.contains("CrashLoopBackOff") { Ok(()) } else { Err(table) }
-    });
+    wait_text("CrashLoopBackOff", Duration::from_secs(60), || cluster.kubectl_ok(&["get", "pod", "crash", "-n", ns]));
     let status = cluster.get(&["pod", "crash", "-n", ns]).expect("the pod");
     let container = &status["status"]["containerStatuses"][0];
     assert!(container["restartCount"].as_u64() >= Some(1), "{container}");
@@ -84,16 +81,11 @@ fn what_it_waits_for_is_said_and_it_goes_on_when_it_comes() {
         env: [{name: COLOUR, valueFrom: {configMapKeyRef: {name: settings, key: colour}}}], \
         volumeMounts: [{name: v, mountPath: /etc/settings}]}], volumes: [{name: v, configMap: {name: settings}}]}}";
     cluster.kubectl_with_input(&["apply", "-n", ns], manifest);
-    wait_for("a FailedMount event", Duration::from_secs(60), || {
-        let events = cluster.kubectl_ok(&["get", "events", "-n", ns]);
-        if events.contains("configmap \"settings\" not found") { Ok(()) } else { Err(events) }
-    });
+    wait_text("configmap \"settings\" not found", Duration::from_secs(60), || cluster.kubectl_ok(&["get", "events", "-n", ns]));
     cluster.kubectl_ok(&["create", "configmap", "settings", "--from-literal=colour=green", "--from-literal=size=12", "-n", ns]);
     cluster.wait_phase(ns, "wants", "Running");
-    wait_for("both values in the log", Duration::from_secs(20), || {
-        let log = cluster.kubectl_ok(&["logs", "wants", "-n", ns]);
-        if log == "green\n12\n" { Ok(()) } else { Err(log) }
-    });
+    let look = || cluster.kubectl_ok(&["logs", "wants", "-n", ns]);
+    wait_until("both values in the log", Duration::from_secs(20), look, |log| log == "green\n12\n");
 }
 
 #[balsa_tests::mark(quick)]
@@ -105,12 +97,10 @@ fn a_pod_that_fits_nowhere_says_so() {
     let manifest = "{apiVersion: v1, kind: Pod, metadata: {name: huge}, spec: {containers: [{name: c, image: 'balsa/busybox:1', \
         resources: {requests: {cpu: '1000'}}}]}}";
     cluster.kubectl_with_input(&["apply", "-n", ns], manifest);
-    wait_for("the scheduler's verdict", Duration::from_secs(30), || {
-        let pod = cluster.get(&["pod", "huge", "-n", ns])?;
+    cluster.wait_object("the scheduler's verdict", Duration::from_secs(30), &["pod", "huge", "-n", ns], |pod| {
         let condition = &pod["status"]["conditions"][0];
         let message = condition["message"].as_str().unwrap_or_default();
-        let right = condition["reason"] == "Unschedulable" && message.starts_with("0/3 nodes are available: 3 Insufficient cpu.");
-        if right { Ok(()) } else { Err(pod["status"].to_string()) }
+        condition["reason"] == "Unschedulable" && message.starts_with("0/3 nodes are available: 3 Insufficient cpu.")
     });
 }
 

@@ -22,8 +22,7 @@ fn python() -> Option<PathBuf> {
         }
     }
     if !has_it(&own) {
-        let got = run(Command::new(&own).args(["-m", "pip", "install", "--quiet", "kubernetes==33.1.0"]));
-        assert!(got.success, "pip install kubernetes: {}", got.err);
+        run(Command::new(&own).args(["-m", "pip", "install", "--quiet", "kubernetes==33.1.0"])).expect_success();
     }
     Some(own)
 }

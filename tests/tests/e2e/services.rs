@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use balsa_tests::{Cluster, wait_for};
+use balsa_tests::{Cluster, wait_text, wait_until};
 
 const WEB: &str = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {replicas: 3, selector: {matchLabels: {app: web}}, \
     template: {metadata: {labels: {app: web}}, spec: {terminationGracePeriodSeconds: 0, containers: [{name: c, image: 'balsa/busybox:1', \
@@ -30,10 +30,7 @@ impl Web<'_> {
     }
 
     fn reaches(&self, pod: &str, address: &str, port: &str) {
-        wait_for(&format!("{pod} to reach {address}:{port}"), Duration::from_secs(30), || {
-            let page = self.fetch(pod, address, port);
-            if page.contains(PAGE) { Ok(()) } else { Err(page) }
-        });
+        wait_text(PAGE, Duration::from_secs(30), || self.fetch(pod, address, port));
     }
 }
 
@@ -65,10 +62,8 @@ fn a_deployment_is_found_by_name_and_reached_from_every_node() {
         // Every node's port, from every node.
         of_nodes.values().for_each(|(_, host)| web.reaches(pod, host, &node_port));
         let name = format!("web.{ns}.svc.cluster.local");
-        wait_for(&format!("{pod} to resolve {name}"), Duration::from_secs(30), || {
-            let said = cluster.kubectl(&["exec", *pod, "-n", ns, "--", "nslookup", &name]);
-            if said.out.contains(address) { Ok(()) } else { Err(format!("{}{}", said.out, said.err)) }
-        });
+        let look = || cluster.kubectl(&["exec", *pod, "-n", ns, "--", "nslookup", &name]);
+        wait_until(&format!("{pod} to resolve {name}"), Duration::from_secs(30), look, |said| said.out.contains(address));
         let resolver = cluster.kubectl_ok(&["exec", *pod, "-n", ns, "--", "cat", "/etc/resolv.conf"]);
         assert!(resolver.contains(&format!("search {ns}.svc.cluster.local svc.cluster.local cluster.local")), "{resolver}");
     }
@@ -81,10 +76,7 @@ fn assert_closes_and_opens(web: &Web, pod: &str, address: &str) {
     let pods = web.cluster.get(&["pods", "-l", "app=web", "-n", web.namespace]).expect("pods");
     let others = pods["items"].as_array().into_iter().flatten().filter(|other| other["metadata"]["name"] != pod);
     let other = others.filter_map(|other| other["status"]["podIP"].as_str()).next().expect("another pod");
-    wait_for("the policy", Duration::from_secs(20), || {
-        let page = web.fetch(pod, other, "8080");
-        if page.is_empty() { Ok(()) } else { Err("still reached".to_owned()) }
-    });
+    wait_until("the policy", Duration::from_secs(20), || web.fetch(pod, other, "8080"), |page| page.is_empty());
     web.cluster.kubectl_ok(&["delete", "networkpolicy", "closed", "-n", web.namespace]);
     web.reaches(pod, other, "8080");
     web.reaches(pod, address, "80");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::{Cluster, wait_for};
+use balsa_tests::Cluster;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 
@@ -81,9 +81,8 @@ fn a_job_with_failing_pods() {
     let events = cluster.kubectl_ok(&["get", "events", "-n", ns, "--field-selector=involvedObject.name=fails"]);
     assert!(events.contains("BackoffLimitExceeded"), "{events}");
     cluster.kubectl_ok(&["delete", "job", "fails", "some", "-n", ns]);
-    wait_for("their pods to go with them", MINUTE, || {
-        let pods = cluster.get(&["pods", "-n", ns])?;
-        if pods["items"].as_array().is_some_and(Vec::is_empty) { Ok(()) } else { Err(pods.to_string()) }
+    cluster.wait_object("their pods to go with them", MINUTE, &["pods", "-n", ns], |pods| {
+        pods["items"].as_array().is_some_and(Vec::is_empty)
     });
 }
 
@@ -95,9 +94,8 @@ fn a_drain_keeps_to_the_budget() {
     cluster.kubectl_with_input(&["apply", "-n", ns], &web(3, "balsa/busybox:1", "drain").to_string());
     cluster.kubectl_ok(&["create", "poddisruptionbudget", "web", "--selector=app=web", "--min-available=3", "-n", ns]);
     cluster.kubectl_ok(&["rollout", "status", "deployment/web", "-n", ns, "--timeout=120s"]);
-    wait_for("the budget to know the pods", MINUTE, || {
-        let budget = cluster.get(&["poddisruptionbudget", "web", "-n", ns])?;
-        if budget["status"]["currentHealthy"] == 3 { Ok(()) } else { Err(budget["status"].to_string()) }
+    cluster.wait_object("the budget to know the pods", MINUTE, &["poddisruptionbudget", "web", "-n", ns], |budget| {
+        budget["status"]["currentHealthy"] == 3
     });
     let pods = cluster.get(&["pods", "-l", "app=web", "-n", ns]).expect("pods");
     let node = pods["items"][0]["spec"]["nodeName"].as_str().expect("a node").to_owned();
@@ -126,8 +124,7 @@ fn a_namespace_of_a_thousand_objects_goes() {
     let object = |kind: &str, number: usize| json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": format!("o{number}"), "namespace": ns}});
     let items: Vec<Value> = (0..500).flat_map(|number| [object("ConfigMap", number), object("Secret", number)]).collect();
     let list = json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string();
-    let said = cluster.kubectl_with_input(&["create"], &list);
-    assert!(said.success, "{}", said.err);
+    cluster.kubectl_with_input(&["create"], &list).expect_success();
     cluster.kubectl_ok(&["delete", "namespace", ns, "--timeout=180s"]);
     for kind in ["namespace/story-thousand", "configmaps", "secrets"] {
         let found = cluster.kubectl(&["get", kind, "-n", ns]);
@@ -151,12 +148,10 @@ fn a_node_agent_asks_for_a_certificate() {
         "spec": {"signerName": "kubernetes.io/kube-apiserver-client-kubelet", "usages": ["digital signature", "client auth"],
             "expirationSeconds": 3600, "request": BASE64_STANDARD.encode(request)}});
     cluster.kubectl(&["delete", "csr", "story", "--ignore-not-found"]);
-    let said = cluster.kubectl_with_input(&["create"], &object.to_string());
-    assert!(said.success, "{}", said.err);
+    cluster.kubectl_with_input(&["create"], &object.to_string()).expect_success();
     // An administrator may do everything, that too.
-    let issued = wait_for("the certificate", MINUTE, || {
-        let found = cluster.get(&["csr", "story"])?;
-        if found["status"]["certificate"].is_string() { Ok(found) } else { Err(found["status"].to_string()) }
+    let issued = cluster.wait_object("the certificate", MINUTE, &["csr", "story"], |found| {
+        found["status"]["certificate"].is_string()
     });
     assert_eq!(issued["status"]["conditions"][0]["reason"], "AutoApproved", "{issued}");
     let table = cluster.kubectl_ok(&["get", "csr", "story"]);

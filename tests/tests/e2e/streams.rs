@@ -1,11 +1,10 @@
 //! logs -f, exec -it, cp, attach and port-forward through the real kubectl.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpStream;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
 use std::time::Duration;
 
-use balsa_tests::{Cluster, wait_for};
+use balsa_tests::{Cluster, first_lines, http, wait_for};
 
 const POD: &str = "{apiVersion: v1, kind: Pod, metadata: {name: s}, spec: {terminationGracePeriodSeconds: 0, containers: [{name: c, \
     image: 'balsa/busybox:1', command: [sh, -c, 'httpd -p 8080 -h /www; i=0; while true; do i=$((i+1)); echo line $i; sleep 0.2; done']}]}}";
@@ -24,11 +23,7 @@ fn logs_follow_exec_copy_and_forward() {
 }
 
 fn follow(cluster: &Cluster, ns: &str) {
-    let mut child = cluster.kubectl_command(&["logs", "-f", "s", "-n", ns]).stdout(Stdio::piped()).spawn().expect("kubectl");
-    let lines: Vec<String> =
-        BufReader::new(child.stdout.take().expect("piped")).lines().take(12).map(|line| line.expect("text")).collect();
-    child.kill().ok();
-    child.wait().ok();
+    let lines = first_lines(&mut cluster.kubectl_command(&["logs", "-f", "s", "-n", ns]), 12);
     let expected: Vec<String> = (1..=12).map(|number| format!("line {number}")).collect();
     assert_eq!(lines, expected);
     assert_eq!(cluster.kubectl_ok(&["logs", "s", "--tail=1", "-n", ns]).lines().count(), 1);
@@ -78,18 +73,10 @@ fn forward(cluster: &Cluster, ns: &str) {
     said.read_line(&mut first).expect("a line");
     let port: u16 = first.split("127.0.0.1:").nth(1).and_then(|rest| rest.split(' ').next()?.parse().ok()).unwrap_or_else(|| panic!("{first}"));
     for _ in 0..3 {
-        let page = wait_for("the page through the tunnel", Duration::from_secs(20), || ask(port).map_err(|error| error.to_string()));
+        let ask = || http::get(port, "/").map_err(|error| error.to_string());
+        let page = wait_for("the page through the tunnel", Duration::from_secs(20), ask);
         assert!(page.contains("this page comes from a pod"), "{page}");
     }
     child.kill().ok();
     child.wait().ok();
-}
-
-fn ask(port: u16) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-    stream.write_all(b"GET / HTTP/1.0\r\n\r\n")?;
-    let mut page = String::new();
-    stream.read_to_string(&mut page)?;
-    Ok(page)
 }

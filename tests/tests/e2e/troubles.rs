@@ -12,11 +12,6 @@ fn pod(name: &str, container: &str, rest: &str) -> String {
     )
 }
 
-fn apply(cluster: &Cluster, ns: &str, manifest: &str) {
-    let said = cluster.kubectl_with_input(&["apply", "-n", ns], manifest);
-    assert!(said.success, "{}{}", said.out, said.err);
-}
-
 #[test]
 fn the_first_sentence_names_the_cause() {
     let cluster = Cluster::under_test();
@@ -39,7 +34,7 @@ fn the_first_sentence_names_the_cause() {
         pod("no-claim", stays, "volumes: [{name: v, persistentVolumeClaim: {claimName: nosuch}}],"),
         pod("drained", stays, ""),
     ];
-    apply(&cluster, ns, &manifests.join("---\n"));
+    cluster.apply_in(ns, &manifests.join("---\n"));
     let ready = ["-n", ns, "--for=condition=Ready", "--timeout=60s"];
     cluster.kubectl_ok(&[&["wait", "pod/drained", "pod/slow"], &ready[..]].concat());
     cluster.wait_story(ns, "slow", &["has been ready on node", "after its creation"]);
@@ -47,8 +42,7 @@ fn the_first_sentence_names_the_cause() {
         "{{\"apiVersion\":\"policy/v1\",\"kind\":\"Eviction\",\"metadata\":{{\"name\":\"drained\",\"namespace\":\"{ns}\"}}}}"
     );
     let path = format!("/api/v1/namespaces/{ns}/pods/drained/eviction");
-    let said = cluster.kubectl_with_input(&["create", "--raw", &path], &eviction);
-    assert!(said.success, "{}{}", said.out, said.err);
+    cluster.kubectl_with_input(&["create", "--raw", &path], &eviction).expect_success();
     for (name, words) in [
         ("greedy", &["has been Pending for", "Insufficient cpu"][..]),
         ("waiting", &["has been Pending on node", "needs configmap settings, which was not found"]),
@@ -80,8 +74,7 @@ fn a_pod_that_gave_way_says_to_whom() {
     let namespace = cluster.namespace("preempted");
     let ns = namespace.name.as_str();
     let class = format!("{ns}-high");
-    apply(
-        &cluster,
+    cluster.apply_in(
         ns,
         &format!(
             "{{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {{name: {class}}}, value: 1000, globalDefault: false}}"
@@ -90,9 +83,9 @@ fn a_pod_that_gave_way_says_to_whom() {
     // There is one such port on the node.
     let port = "command: [sleep, '1000'], ports: [{containerPort: 80, hostPort: 34567}]";
     let node = "nodeSelector: {kubernetes.io/hostname: node1},";
-    apply(&cluster, ns, &pod("low", port, node));
+    cluster.apply_in(ns, &pod("low", port, node));
     cluster.kubectl_ok(&["wait", "pod/low", "-n", ns, "--for=condition=Ready", "--timeout=60s"]);
-    apply(&cluster, ns, &pod("high", port, &format!("{node} priorityClassName: {class},")));
+    cluster.apply_in(ns, &pod("high", port, &format!("{node} priorityClassName: {class},")));
     cluster.wait_story(ns, "low", &["was preempted at", "by pod preempted/high"]);
     cluster.wait_story(ns, "high", &["has been ready on node1"]);
     cluster.kubectl_ok(&["delete", "priorityclass", &class]);
@@ -103,10 +96,9 @@ fn a_pod_that_was_refused_says_by_what() {
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("refused");
     let ns = namespace.name.as_str();
-    apply(&cluster, ns, "{apiVersion: v1, kind: ResourceQuota, metadata: {name: none}, spec: {hard: {pods: '0'}}}");
-    wait_for("the quota is counted", Duration::from_secs(30), || {
-        let quota = cluster.get(&["resourcequota", "none", "-n", ns])?;
-        if quota["status"]["used"]["pods"] == "0" { Ok(()) } else { Err(quota["status"].to_string()) }
+    cluster.apply_in(ns, "{apiVersion: v1, kind: ResourceQuota, metadata: {name: none}, spec: {hard: {pods: '0'}}}");
+    cluster.wait_object("the quota is counted", Duration::from_secs(30), &["resourcequota", "none", "-n", ns], |quota| {
+        quota["status"]["used"]["pods"] == "0"
     });
     let refused = cluster.kubectl_with_input(&["apply", "-n", ns], &pod("over", "command: [sleep, '1000']", ""));
     assert!(!refused.success, "{}", refused.out);
@@ -124,7 +116,7 @@ fn a_pod_that_was_refused_says_by_what() {
          namespaceSelector: {{matchLabels: {{kubernetes.io/metadata.name: {ns}}}}}, \
          rules: [{{apiGroups: [''], apiVersions: [v1], resources: [pods], operations: [CREATE]}}]}}]}}"
     );
-    apply(&cluster, ns, &webhook);
+    cluster.apply_in(ns, &webhook);
     wait_for("the webhook refuses", Duration::from_secs(30), || {
         let said = cluster.kubectl_with_input(&["apply", "-n", ns], &pod("hooked", "command: [sleep, '1000']", ""));
         cluster.kubectl(&["delete", "pod", "hooked", "-n", ns, "--ignore-not-found"]);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::{Cluster, wait_for};
+use balsa_tests::{Cluster, wait_text, wait_until};
 use serde_json::Value;
 
 /// A pod that runs `command` and has the claim at /data.
@@ -31,17 +31,14 @@ fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
 }
 
 fn phase_of_claim(cluster: &Cluster, ns: &str, name: &str, phase: &str) -> Value {
-    wait_for(&format!("claim {name} {phase}"), Duration::from_secs(60), || {
-        let claim = cluster.get(&["pvc", name, "-n", ns])?;
-        if text(&claim, "/status/phase") == phase { Ok(claim) } else { Err(claim.to_string()) }
+    cluster.wait_object(&format!("claim {name} {phase}"), Duration::from_secs(60), &["pvc", name, "-n", ns], |claim| {
+        text(claim, "/status/phase") == phase
     })
 }
 
 fn gone(cluster: &Cluster, words: &[&str]) {
-    wait_for(&format!("{} gone", words.join(" ")), Duration::from_secs(60), || {
-        let said = cluster.kubectl(&[&["get"], words].concat());
-        if said.err.contains("NotFound") { Ok(()) } else { Err(format!("{}{}", said.out, said.err)) }
-    });
+    let look = || cluster.kubectl(&[&["get"], words].concat());
+    wait_until(&format!("{} gone", words.join(" ")), Duration::from_secs(60), look, |said| said.err.contains("NotFound"));
 }
 
 #[balsa_tests::mark(quick)]
@@ -53,10 +50,7 @@ fn a_claim_is_provisioned_for_its_first_consumer() {
     apply(&cluster, ns, &claim("data", "", "ReadWriteOnce"));
     let pending = phase_of_claim(&cluster, ns, "data", "Pending");
     assert_eq!(text(&pending, "/spec/storageClassName"), "node-local");
-    wait_for("the reason is told", Duration::from_secs(30), || {
-        let told = cluster.kubectl_ok(&["describe", "pvc", "data", "-n", ns]);
-        if told.contains("WaitForFirstConsumer") { Ok(()) } else { Err(told) }
-    });
+    wait_text("WaitForFirstConsumer", Duration::from_secs(30), || cluster.kubectl_ok(&["describe", "pvc", "data", "-n", ns]));
     let security = "securityContext: {runAsUser: 1000, fsGroup: 2000},";
     apply(&cluster, ns, &pod("writer", "data", "echo kept > /data/file && ls -ln /data", security));
     let writer = cluster.wait_phase(ns, "writer", "Succeeded");
@@ -96,9 +90,8 @@ fn a_shared_volume_is_the_same_on_all_nodes_and_grows() {
     assert_eq!(cluster.kubectl_ok(&["logs", "two", "-n", ns]).trim(), "hello");
     let more = r#"{"spec": {"resources": {"requests": {"storage": "200Mi"}}}}"#;
     cluster.kubectl_ok(&["patch", "pvc", "all", "-n", ns, "-p", more]);
-    wait_for("it holds more", Duration::from_secs(30), || {
-        let claim = cluster.get(&["pvc", "all", "-n", ns])?;
-        if text(&claim, "/status/capacity/storage") == "200Mi" { Ok(()) } else { Err(claim.to_string()) }
+    cluster.wait_object("it holds more", Duration::from_secs(30), &["pvc", "all", "-n", ns], |claim| {
+        text(claim, "/status/capacity/storage") == "200Mi"
     });
 }
 
@@ -150,8 +143,5 @@ fn volumes_are_mounted_below_config_maps_and_secrets_and_stay_there_when_these_c
     cluster.kubectl_ok(&["patch", "configmap", "cm", "-p", r#"{"data": {"a": "new"}}"#, "-n", ns]);
     // A change of the pod's annotations refreshes its volumes at once.
     cluster.kubectl_ok(&["annotate", "pod", "nested", "refresh=now", "-n", ns]);
-    wait_for("the update", Duration::from_secs(120), || {
-        let files = read();
-        if files == format!("new\nnew\n{mounted}") { Ok(()) } else { Err(files) }
-    });
+    wait_until("the update", Duration::from_secs(120), || read(), |files| *files == format!("new\nnew\n{mounted}"));
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::{Cluster, Namespace, wait_for};
+use balsa_tests::{Cluster, Namespace, wait_success};
 use serde_json::Value;
 
 use crate::history::shows;
@@ -10,8 +10,7 @@ use crate::history::shows;
 const POD: &str = "terminationGracePeriodSeconds: 0, containers: [{name: app, image: 'balsa/busybox:1'";
 
 fn apply(cluster: &Cluster, namespace: &Namespace, manifests: &[String]) {
-    let said = cluster.kubectl_with_input(&["apply", "-n", &namespace.name], &manifests.join("\n---\n"));
-    assert!(said.success, "{}", said.err);
+    cluster.apply_in(&namespace.name, &manifests.join("\n---\n"));
 }
 
 fn pod(name: &str, command: &str) -> String {
@@ -74,8 +73,7 @@ fn a_fault_is_named_as_the_cause_of_a_restart() {
     let namespace = cluster.namespace("why-fault");
     apply(&cluster, &namespace, &[pod("web", "[sleep, '1000']")]);
     cluster.kubectl_ok(&["wait", "pod/web", "-n", "why-fault", "--for=condition=Ready", "--timeout=90s"]);
-    let said = cluster.balsa("fault", &["kill", "pod/web", "-n", "why-fault"]);
-    assert!(said.success, "{said:?}");
+    cluster.balsa("fault", &["kill", "pod/web", "-n", "why-fault"]).expect_success();
     cluster.wait_story("why-fault", "web", &["has been ready", "was killed by the injected fault \"kill "]);
 }
 
@@ -91,9 +89,8 @@ fn a_custom_resource_has_a_story_in_which_its_text_stays_text() {
     let condition = r#"{type: Ready, status: "False", message: "full\e[2J\a\n- secrets forged"}"#;
     let cache =
         format!("{{apiVersion: why.example/v1, kind: Cache, metadata: {{name: one}}, status: {{conditions: [{condition}]}}}}");
-    wait_for("the kind to be served", Duration::from_secs(60), || {
-        let said = cluster.kubectl_with_input(&["apply", "-n", &namespace.name], &cache);
-        if said.success { Ok(()) } else { Err(said.err) }
+    wait_success("the kind to be served", Duration::from_secs(60), || {
+        cluster.kubectl_with_input(&["apply", "-n", &namespace.name], &cache)
     });
     for (verb, name) in [("story", &["cache/one"][..]), ("story", &["caches.why.example", "one"]), ("why", &["cache/one"])] {
         shows(

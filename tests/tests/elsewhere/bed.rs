@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use balsa_tests::{Background, Said, kubectl_program, repository, run, wait_for};
+use balsa_tests::{Background, Said, kubectl_program, repository, run, wait_for, wait_output};
 use nix::sched::{CloneFlags, setns, unshare};
 
 /// The user's id.
@@ -149,28 +149,18 @@ impl Bed {
 
     /// Expects success, and returns all that was printed.
     pub fn type_in(&self, line: &str) -> String {
-        let said = self.try_type(line);
-        assert!(said.success, "{line}: {}{}", said.out, said.err);
-        said.out + &said.err
+        self.try_type(line).expect_success().printed()
     }
 
     /// Expects a failure whose last line has this text.
     pub fn refused(&self, line: &str, cause: &str) {
-        let said = self.try_type(line);
-        assert!(
-            !said.success && said.err.trim_end().lines().last().is_some_and(|last| last.contains(cause)),
-            "{line}: {}{}",
-            said.out,
-            said.err
-        );
+        let err = self.try_type(line).expect_failure().err;
+        assert!(err.trim_end().lines().last().is_some_and(|last| last.contains(cause)), "{line}: {err}");
     }
 
     /// Repeats a line until it succeeds and prints this text.
     pub fn until(&self, line: &str, text: &str) -> String {
-        wait_for(&format!("{text:?} from `{line}`"), Duration::from_secs(120), || {
-            let said = self.try_type(line);
-            if said.success && said.out.contains(text) { Ok(said.out) } else { Err(said.out + &said.err) }
-        })
+        wait_output(text, Duration::from_secs(120), || self.try_type(line))
     }
 
     /// A process in the engine's network.
@@ -221,8 +211,7 @@ impl Bed {
     /// No container, volume, network, cgroup or file of a cluster is left.
     pub fn check_clean(&self) {
         assert_eq!(self.try_type("docker ps -a --format '{{.Names}}'; docker volume ls -q; ls -A ~/.local/share").out, "");
-        let networks = self.try_type("docker network ls -q -f type=custom");
-        assert!(networks.success, "the engine does not answer: {}", networks.err);
+        let networks = self.try_type("docker network ls -q -f type=custom").expect_success();
         // Docker can miscount a network's endpoints when containers are killed at once. No command can remove it then.
         for network in networks.out.lines() {
             let said = self.try_type(&format!("docker network inspect {network}; docker network rm {network}"));

@@ -19,9 +19,8 @@ fn clone_with_crlf(bed: &Bed) {
     let script =
         r#"rm -r "$1" && git clone -q . "$1" && cd "$1" && git grep -lIz '' | xargs -0 sed -i 's/$/\r/' && chown -R "$2" ."#;
     let mut shell = Command::new("sh");
-    let said =
-        run(shell.args(["-c", script, ""]).arg(bed.clone_folder()).arg(format!("{USER}:{USER}")).current_dir(repository()));
-    assert!(said.success, "{}", said.err);
+    run(shell.args(["-c", script, ""]).arg(bed.clone_folder()).arg(format!("{USER}:{USER}")).current_dir(repository()))
+        .expect_success();
 }
 
 /// The image of the service `balsa`, from those that a cluster has left.

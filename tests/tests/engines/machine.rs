@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use balsa_tests::{Said, kubectl_program, program, repository, run, wait_for};
+use balsa_tests::{Said, kubectl_program, program, repository, run, wait_for, wait_output};
 
 pub enum Machine {
     /// `tests/machines/podman`, with its folder.
@@ -14,9 +14,7 @@ pub enum Machine {
 }
 
 pub fn succeed(command: &mut Command) -> String {
-    let said = run(command);
-    assert!(said.success, "{command:?}: {}{}", said.out, said.err);
-    said.out + &said.err
+    run(command).expect_success().printed()
 }
 
 impl Machine {
@@ -99,10 +97,7 @@ impl Machine {
     /// Repeats a line until it succeeds and prints this text.
     pub fn until(&self, line: &str, text: &str) {
         println!("$ {line}");
-        wait_for(&format!("{text:?} from `{line}`"), Duration::from_secs(120), || {
-            let said = self.try_type(line);
-            if said.success && said.out.contains(text) { Ok(()) } else { Err(said.out + &said.err) }
-        });
+        wait_output(text, Duration::from_secs(120), || self.try_type(line));
     }
 
     pub fn reboot(&self) {

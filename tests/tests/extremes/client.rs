@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use balsa_process::tls::TlsFiles;
 use balsa_rest::{Answer, Error, Request, Server};
-use balsa_tests::{Background, Cluster, program, run, wait_for};
+use balsa_tests::{Background, Cluster, program, run, wait_for, wait_text, wait_until};
 use http::Method;
 use serde_json::Value;
 
@@ -65,10 +65,7 @@ impl Client {
     }
 
     pub fn wait_until_gone(&self, path: &str) {
-        wait_for(&format!("{path} is gone"), PATIENCE, || {
-            let answer = self.send(Method::GET, path, None);
-            if answer.code == 404 { Ok(()) } else { Err(answer.text().into_owned()) }
-        });
+        wait_until(&format!("{path} is gone"), PATIENCE, || self.send(Method::GET, path, None), |answer| answer.code == 404);
     }
 }
 
@@ -90,10 +87,7 @@ impl Dev {
         command.args(["dev", "--nodes", "4", "--port", "0", "--log", "--state"]).arg(&state);
         command.env("RUST_LOG", "error").envs(variables.iter().copied()).stderr(File::create(&log).unwrap());
         let process = Background::start(&mut command);
-        wait_for("the start message", PATIENCE, || {
-            let text = fs::read_to_string(&log).unwrap();
-            if text.contains("Ctrl-C") { Ok(()) } else { Err(text) }
-        });
+        wait_text("Ctrl-C", PATIENCE, || fs::read_to_string(&log).unwrap());
         Self { client: Client::new(Cluster { name: "balsa-dev".to_owned(), state }), process, folder }
     }
 

@@ -20,8 +20,7 @@ fn class_path(sources: &Path, scratch: &Path) -> String {
     let file = scratch.join("class-path");
     let mut maven = jvm("mvn");
     maven.args(["--batch-mode", "--quiet", "dependency:build-classpath"]).current_dir(sources);
-    let said = run(maven.arg(format!("-Dmdep.outputFile={}", file.display())));
-    assert!(said.success, "mvn: {}{}", said.out, said.err);
+    run(maven.arg(format!("-Dmdep.outputFile={}", file.display()))).expect_success();
     fs::read_to_string(file).expect("Maven has written the class path")
 }
 
@@ -36,8 +35,7 @@ fn fabric8_watches_execs_copies_evicts_and_elects() {
 
     let mut javac = jvm("javac");
     javac.args(["-Xlint:all", "-Werror", "-proc:none", "-cp", &libraries, "-sourcepath", ".", "-d"]).arg(scratch.path());
-    let said = run(javac.arg("Main.java").current_dir(&sources));
-    assert!(said.success, "javac: {}{}", said.out, said.err);
+    run(javac.arg("Main.java").current_dir(&sources)).expect_success();
 
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("fabric8");

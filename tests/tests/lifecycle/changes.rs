@@ -2,17 +2,10 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use balsa_tests::Stop;
 use balsa_tests::laptop::{Laptop, SMALL};
+use balsa_tests::snapshot::deployment;
 use serde_json::json;
-
-/// Stops a writer, also when the test fails.
-struct Stop<'a>(&'a AtomicBool);
-
-impl Drop for Stop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
 
 #[test]
 fn stores_come_and_go_under_a_writing_client() {
@@ -57,8 +50,7 @@ fn nodes_are_drained_unless_something_would_be_lost() {
     let spec = json!({"terminationGracePeriodSeconds": 1, "containers": [{"name": "c", "image": "balsa/busybox:1", "command": ["sleep", "9999"]}]});
     laptop.until(&["cordon", "node1"], "");
     laptop.apply(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bare"}, "spec": spec}));
-    laptop.apply(&json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {
-        "selector": {"matchLabels": {"app": "web"}}, "template": {"metadata": {"labels": {"app": "web"}}, "spec": spec}}}));
+    laptop.apply(&deployment("web", &spec));
     let place = ["get", "pods", "-l", "app=web", "-o", "jsonpath={.items[*].spec.nodeName} {.items[*].status.phase}"];
     laptop.until(&place, "node2 Running");
     laptop.until(&["uncordon", "node1"], "");

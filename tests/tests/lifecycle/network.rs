@@ -26,8 +26,7 @@ fn pods_get_the_network_that_the_folder_describes() {
 
     // Without a retry: when `up` returns, the cluster takes pods.
     let script = "cat /sys/class/net/eth0/mtu; until nslookup kubernetes.default.svc.cluster.local; do sleep 1; done";
-    let created = laptop.kubectl(&["run", "p", "--image=balsa/busybox:1", "--restart=Never", "--", "sh", "-c", script]);
-    assert!(created.success, "{}", created.err);
+    laptop.kubectl(&["run", "p", "--image=balsa/busybox:1", "--restart=Never", "--", "sh", "-c", script]).expect_success();
     let log = laptop.until(&["logs", "p"], "10.96.0.1 kubernetes.default");
     assert!(log.starts_with("1234\n"), "{log}");
 }

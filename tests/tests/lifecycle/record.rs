@@ -63,8 +63,7 @@ fn a_second_up_does_not_read_the_program_to_recognise_its_images() {
     // The kernel adds what a child has read to the count of the shell that has waited for it.
     let mut shell = laptop.start("sh");
     shell.args(["-c", r#""$@" >&2 && cat /proc/$$/io"#, "sh"]).arg(up.get_program()).args(up.get_args());
-    let said = run(&mut shell);
-    assert!(said.success, "{}", said.err);
+    let said = run(&mut shell).expect_success();
     let read = said.out.lines().find_map(|line| line.strip_prefix("rchar: ")).expect("the count of bytes read");
     let read: u64 = read.parse().unwrap();
     let size = fs::metadata(up.get_program()).unwrap().len();

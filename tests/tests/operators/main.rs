@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use balsa_tests::chaos::{Bench, Run, example};
-use balsa_tests::{Background, docker, program, repository, run, wait_for};
+use balsa_tests::{Background, docker, program, repository, run, wait_for, wait_until};
 use image::{Image, PYTHON};
 
 /// The operators here retry at once, so a search need not wait as long as by default.
@@ -28,10 +28,8 @@ impl Subject {
     /// `IMAGE` in the manifest gets the Python of this machine, and `content`.
     fn new(name: &str, content: &str, manifest: &str, workload: &'static str) -> Self {
         let bench = Bench::new(name);
-        wait_for("the pods of other tests to go", Duration::from_secs(120), || {
-            let pods = bench.cluster.kubectl_ok(&["get", "pods", "--all-namespaces", "-o", "name"]);
-            if pods.trim().is_empty() { Ok(()) } else { Err(pods) }
-        });
+        let look = || bench.cluster.kubectl_ok(&["get", "pods", "--all-namespaces", "-o", "name"]);
+        wait_until("the pods of other tests to go", Duration::from_secs(120), look, |pods| pods.trim().is_empty());
         let tag = format!("operators:{name}");
         let image = Image::build(&tag, &[PYTHON, content], "");
         bench.deploy(&manifest.replace("IMAGE", &tag), workload);

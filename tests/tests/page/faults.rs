@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use balsa_tests::page::Page;
-use balsa_tests::{Background, Cluster, wait_for};
+use balsa_tests::{Background, Cluster, wait_for, wait_success};
 use serde_json::{Value, json};
 
 use crate::{LIMIT, open, wait_message};
@@ -79,8 +79,7 @@ fn start(cluster: &Cluster, line: &str) -> Background {
 }
 
 fn heal(cluster: &Cluster, faults: impl IntoIterator<Item = Background>) {
-    let said = cluster.balsa("fault", &["heal"]);
-    assert!(said.success, "{}", said.err);
+    cluster.balsa("fault", &["heal"]).expect_success();
     for mut fault in faults {
         fault.0.wait().expect("an exit");
     }
@@ -150,8 +149,7 @@ fn the_table_has_every_kind() {
 fn each_kind_is_named_while_it_lasts_and_afterwards() {
     let (cluster, page) = open();
     let _namespace = cluster.namespace(NAMESPACE);
-    let said = cluster.kubectl_with_input(&["apply", "-n", NAMESPACE], APPLICATION);
-    assert!(said.success, "{}", said.err);
+    cluster.apply_in(NAMESPACE, APPLICATION);
     let wanted = std::env::var("BALSA_TEST_FAULTS").unwrap_or_default();
     let lines = Vec::from_iter(FAULTS.iter().filter(|line| wanted.split(',').any(|kind| line.starts_with(kind))));
     assert!(!lines.is_empty(), "BALSA_TEST_FAULTS names no kind");
@@ -178,10 +176,7 @@ fn a_lost_quorum_is_told_as_such_also_afterwards() {
     assert_named(&cluster, &page, "no quorum", true, Some(at));
     let stores = wait_message(&page, "the past stores", &json!({"at": at}), |message| message["stores"].as_array().cloned());
     assert!(stores.iter().all(|store| store["role"] != "leader" && store["role"] != "follower"), "{stores:?}");
-    wait_for("a working cluster", LIMIT, || {
-        let said = cluster.balsa("status", &[]);
-        if said.success { Ok(()) } else { Err(said.err) }
-    });
+    wait_success("a working cluster", LIMIT, || cluster.balsa("status", &[]));
 }
 
 /// It needs an engine that runs nothing else.

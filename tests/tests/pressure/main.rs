@@ -40,8 +40,7 @@ fn a_besteffort_pod_is_evicted_and_its_deployment_makes_one_elsewhere() {
          env: [{{name: NODE, valueFrom: {{fieldRef: {{fieldPath: spec.nodeName}}}}}}], \
          volumeMounts: [{{name: v, mountPath: /eaten}}]}}], volumes: [{{name: v, emptyDir: {{medium: Memory}}}}]}}}}}}}}"
     );
-    let said = cluster.kubectl_with_input(&["apply", "-n", ns], &manifest);
-    assert!(said.success, "{}", said.err);
+    cluster.apply_in(ns, &manifest);
     let evicted = wait_for("an eviction", Duration::from_secs(150), || {
         let pods = cluster.get(&["pods", "-l", "app=eater", "-n", ns])?;
         let low = |pod: &&Value| {
@@ -61,26 +60,23 @@ fn a_besteffort_pod_is_evicted_and_its_deployment_makes_one_elsewhere() {
     let target = condition(&evicted, "DisruptionTarget");
     assert_eq!((&target["status"], &target["reason"]), (&"True".into(), &"TerminationByKubelet".into()));
     let name = evicted["metadata"]["name"].as_str().expect("a name");
-    wait_for("the event", Duration::from_secs(20), || {
-        let events = cluster.get(&["events", "-n", ns])?;
+    cluster.wait_object("the event", Duration::from_secs(20), &["events", "-n", ns], |events| {
         let found = events["items"].as_array().into_iter().flatten().find(|event| {
             event["reason"] == "Evicted" && event["involvedObject"]["name"] == name && event["type"] == "Warning"
         });
         let annotation = found.map(|event| event["metadata"]["annotations"]["starved_resource"] == "memory");
-        if annotation == Some(true) { Ok(()) } else { Err(events["items"].to_string()) }
+        annotation == Some(true)
     });
-    let node = wait_for("node2 says so", Duration::from_secs(20), || {
-        let node = cluster.get(&["node", "node2"])?;
+    let node = cluster.wait_object("node2 says so", Duration::from_secs(20), &["node", "node2"], |node| {
         let taints = node["spec"]["taints"].as_array().into_iter().flatten();
         let tainted = taints.into_iter().any(|taint| taint["key"] == "node.kubernetes.io/memory-pressure");
-        let felt = condition(&node, "MemoryPressure")["status"] == "True";
-        if tainted && felt { Ok(node) } else { Err(node.to_string()) }
+        let felt = condition(node, "MemoryPressure")["status"] == "True";
+        tainted && felt
     });
     assert_eq!(condition(&node, "MemoryPressure")["reason"], "KubeletHasInsufficientMemory");
-    wait_for("another one, elsewhere", Duration::from_secs(90), || {
-        let pods = cluster.get(&["pods", "-l", "app=eater", "-n", ns])?;
-        let found = names(&pods, |pod| pod["status"]["phase"] == "Running" && pod["spec"]["nodeName"] == "node1");
-        if found.len() == 1 { Ok(()) } else { Err(pods["items"].to_string()) }
+    cluster.wait_object("another one, elsewhere", Duration::from_secs(90), &["pods", "-l", "app=eater", "-n", ns], |pods| {
+        let found = names(pods, |pod| pod["status"]["phase"] == "Running" && pod["spec"]["nodeName"] == "node1");
+        found.len() == 1
     });
     let calm = cluster.get(&["pod", "calm", "-n", ns]).expect("calm");
     assert_eq!(calm["status"]["phase"], "Running", "{}", calm["status"]);

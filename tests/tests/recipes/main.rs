@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use balsa_tests::{Background, Cluster, docker, repository, run, wait_for};
+use balsa_tests::{Background, Cluster, docker, repository, run, wait_for, wait_until};
 use serde_json::json;
 
 /// The code blocks of a section.
@@ -22,10 +22,9 @@ fn write(folder: &Path, files: &[(&str, &str)]) {
 }
 
 fn deployment(namespace: &str, image: &str) -> String {
-    let (labels, pod) = (json!({"app": "web"}), json!({"containers": [{"name": "web", "image": image}]}));
-    let spec = json!({"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}});
-    json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web", "namespace": namespace}, "spec": spec})
-        .to_string()
+    let mut object = balsa_tests::snapshot::deployment("web", &json!({"containers": [{"name": "web", "image": image}]}));
+    object["metadata"]["namespace"] = json!(namespace);
+    object.to_string()
 }
 
 /// Removes the images that a tool has built.
@@ -96,11 +95,8 @@ fn ko_builds_into_the_engine() {
             ("web.yaml", &deployment(&namespace.name, "ko://balsa-test.example/balsa-test-web")),
         ],
     );
-    let said = run(Command::new("sh").args(["-ec", &blocks("ko")[0]]).current_dir(project.path()));
-    assert!(said.success, "{}", said.err);
-    wait_for("the program's output", Duration::from_secs(60), || {
-        let said = cluster.kubectl(&["logs", "-n", "ko", "deployment/web"]);
-        if said.out.contains("built by ko") { Ok(()) } else { Err(said.err) }
-    });
+    run(Command::new("sh").args(["-ec", &blocks("ko")[0]]).current_dir(project.path())).expect_success();
+    let look = || cluster.kubectl(&["logs", "-n", "ko", "deployment/web"]);
+    wait_until("the program's output", Duration::from_secs(60), look, |said| said.out.contains("built by ko"));
     remove_images("ko.local/balsa-test-*");
 }

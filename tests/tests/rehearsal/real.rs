@@ -4,7 +4,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use balsa_api::cursor::{list, text};
 use balsa_api::pod::is_ready;
-use balsa_tests::{Background, wait_for};
+use balsa_tests::{Background, wait_for, wait_success, wait_until};
 use serde_json::{Value, json};
 
 use crate::harness::Shaped;
@@ -85,14 +85,11 @@ fn install(cluster: &Shaped, case: &Case) {
     let container = json!({"name": "client", "image": "balsa/busybox:1", "command": ["sh", "-c", script]});
     let client = json!({"nodeName": "node1", "terminationGracePeriodSeconds": 0, "containers": [container]});
     let manifest = as_list(&[case.objects.as_slice(), &[object("v1", "Pod", "client", client)]].concat());
-    wait_for("nodes without taints", Duration::from_secs(60), || {
-        let taints = cluster.kubectl_ok(&["get", "nodes", "-o=jsonpath={.items[*].spec.taints}"]);
-        if taints.trim().is_empty() { Ok(()) } else { Err(taints) }
-    });
+    let look = || cluster.kubectl_ok(&["get", "nodes", "-o=jsonpath={.items[*].spec.taints}"]);
+    wait_until("nodes without taints", Duration::from_secs(60), look, |taints| taints.trim().is_empty());
     cluster.kubectl_ok(&["create", "namespace", case.namespace]);
-    wait_for("the manifests", Duration::from_secs(30), || {
-        let said = cluster.kubectl_with_input(&["-n", case.namespace, "apply"], &manifest);
-        if said.success { Ok(()) } else { Err(said.err) }
+    wait_success("the manifests", Duration::from_secs(30), || {
+        cluster.kubectl_with_input(&["-n", case.namespace, "apply"], &manifest)
     });
     wait_for("a healthy start", Duration::from_secs(90), || {
         let pods = pods(cluster, case.namespace);

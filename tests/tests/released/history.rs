@@ -7,7 +7,7 @@ use std::fs;
 use std::process::Stdio;
 use std::time::Duration;
 
-use balsa_tests::{Background, program, repository, run, unpack_released, wait_for};
+use balsa_tests::{Background, program, repository, run, unpack_released, wait_success};
 
 /// From the API port to the observer's.
 const OBSERVER_OFFSET: u16 = 3818;
@@ -21,8 +21,7 @@ fn the_record_of_561612f_gives_the_golden_output() {
     let port = (29_000..30_000).find(|port| balsa_process::ports::reserve(*port).is_ok()).expect("no free port");
     let mut certificates = program();
     certificates.args(["certificates", "--api-port", &(port - OBSERVER_OFFSET).to_string(), "--state"]).arg(&state);
-    let made = run(certificates.arg("--kubeconfig").arg(state.join("kubeconfig")));
-    assert!(made.success, "{}", made.err);
+    run(certificates.arg("--kubeconfig").arg(state.join("kubeconfig"))).expect_success();
 
     let mut observer = program();
     observer.args(["observer", "--keep-hours=1000000", "--listen=127.0.0.1:0", &format!("--listen-grpc=127.0.0.1:{port}")]);
@@ -33,10 +32,7 @@ fn the_record_of_561612f_gives_the_golden_output() {
         .current_dir(state.join("pki"));
     let _observer = Background::start(observer.env("RUST_LOG", "error").stdout(Stdio::null()));
     let balsa = |line: &str| run(program().args(line.split(' ')).env("BALSA_STATE_DIR", &state).env("TZ", "UTC"));
-    wait_for("the observer", Duration::from_secs(60), || {
-        let said = balsa("story node/node1");
-        if said.success { Ok(()) } else { Err(said.err) }
-    });
+    wait_success("the observer", Duration::from_secs(60), || balsa("story node/node1"));
 
     let path = repository().join("tests/released/561612f/history.txt");
     let expected = fs::read_to_string(&path).unwrap().replace("\r\n", "\n");

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use balsa_tests::other_user::{open_paths, volume_folder};
-use balsa_tests::{Cluster, repository, wait_for};
+use balsa_tests::{Cluster, repository, wait_text, wait_until};
 use serde_json::Value;
 
 fn version() -> String {
@@ -59,25 +59,15 @@ fn pods_run_again() {
         await_note(&cluster, "deployment/reader", "/v/note");
         return cluster.wait_story("default", "gone", &["pod default/gone no longer exists"]);
     }
-    wait_for("the StatefulSet's pod", Duration::from_secs(120), || {
-        let phase = cluster.kubectl_ok(&[
-            "get",
-            "pod",
-            "db-0",
-            "-n",
-            "saved",
-            "-o",
-            "jsonpath={.status.conditions[?(@.type==\"Ready\")].status}",
-        ]);
-        if phase == "True" { Ok(()) } else { Err(phase) }
-    });
+    let path = "jsonpath={.status.conditions[?(@.type==\"Ready\")].status}";
+    let look = || cluster.kubectl_ok(&["get", "pod", "db-0", "-n", "saved", "-o", path]);
+    wait_until("the StatefulSet's pod", Duration::from_secs(120), look, |ready| ready == "True");
     // The first sample has no volumes.
     if version() != "40bd97f" {
         await_note(&cluster, "reader", "/v/note");
     } else {
-        wait_for("the warning about the empty volume", Duration::from_secs(60), || {
-            let events = cluster.kubectl_ok(&["get", "events", "-n", "saved", "--field-selector=type=Warning"]);
-            if events.contains("VolumeDataMissing") { Ok(()) } else { Err(events) }
+        wait_text("VolumeDataMissing", Duration::from_secs(60), || {
+            cluster.kubectl_ok(&["get", "events", "-n", "saved", "--field-selector=type=Warning"])
         });
     }
 }
@@ -101,8 +91,6 @@ fn the_state_is_closed_to_other_users() {
 }
 
 fn await_note(cluster: &Cluster, reader: &str, file: &str) {
-    wait_for(file, Duration::from_secs(120), || {
-        let said = cluster.kubectl(&["exec", reader, "--", "cat", file]);
-        if said.out.trim() == format!("written by {}", version()) { Ok(()) } else { Err(said.out + &said.err) }
-    });
+    let look = || cluster.kubectl(&["exec", reader, "--", "cat", file]);
+    wait_until(file, Duration::from_secs(120), look, |said| said.out.trim() == format!("written by {}", version()));
 }

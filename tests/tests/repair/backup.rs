@@ -11,8 +11,7 @@ use crate::damage::{cluster, container};
 
 /// Runs `store backup`, checks the file, and returns the warnings.
 fn back_up(laptop: &Laptop, adjust: impl FnOnce(&mut Command) -> &mut Command) -> String {
-    let said = run(adjust(&mut laptop.program(&["store", "backup", "backup"])));
-    assert!(said.success, "{}", said.err);
+    let said = run(adjust(&mut laptop.program(&["store", "backup", "backup"]))).expect_success();
     let file = laptop.project().join("backup");
     assert_eq!(fs::metadata(&file).expect("a backup").permissions().mode() & 0o777, 0o600);
     let dumped = run(&mut laptop.program(&["store", "dump", "backup", "--prefix=/registry/configmaps/default/"]));

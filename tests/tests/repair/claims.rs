@@ -16,9 +16,7 @@ fn start(name: &str) -> Laptop {
 }
 
 fn docker_ok(words: &[&str]) -> String {
-    let said = docker(words);
-    assert!(said.success, "docker {words:?}: {}", said.err);
-    said.out.trim().to_owned()
+    docker(words).expect_success().out.trim().to_owned()
 }
 
 /// Waits until a field has this text, and returns the field.

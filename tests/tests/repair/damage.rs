@@ -20,8 +20,7 @@ pub fn cluster(name: &str) -> Laptop {
 }
 
 pub fn container(laptop: &Laptop, verb: &str, service: &str) {
-    let said = docker(&[verb, &format!("{}-{service}", laptop.name)]);
-    assert!(said.success, "{}", said.err);
+    docker(&[verb, &format!("{}-{service}", laptop.name)]).expect_success();
 }
 
 fn assert_rebuilt(laptop: &Laptop, aside: &str) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use balsa_tests::laptop::Laptop;
-use balsa_tests::{docker, run, wait_for};
+use balsa_tests::{docker, run, wait_until};
 use serde_json::Value;
 
 use crate::damage::{cluster, container, overwrite};
@@ -31,21 +31,17 @@ fn signal(laptop: &Laptop, service: &str, signal: &str) {
     let process = inspect(laptop, service, "{{.State.Pid}}");
     assert_ne!(process, "0", "{service} does not run");
     let flags = ["run", "--rm", "--pull=never", "--pid=host", "--network=none", "--security-opt=apparmor=unconfined"];
-    let said = docker(&[&flags[..], &["balsa/busybox:1", "kill", signal, &process]].concat());
-    assert!(said.success, "{}", said.err);
+    docker(&[&flags[..], &["balsa/busybox:1", "kill", signal, &process]].concat()).expect_success();
 }
 
 fn await_restarts(laptop: &Laptop, service: &str, count: u32, status: &str) {
-    wait_for("a restart", LIMIT, || {
-        let seen = inspect(laptop, service, &format!("{{{{ge .RestartCount {count}}}}} {{{{.State.Status}}}}"));
-        if seen == format!("true {status}") { Ok(()) } else { Err(seen) }
-    });
+    let look = || inspect(laptop, service, &format!("{{{{ge .RestartCount {count}}}}} {{{{.State.Status}}}}"));
+    wait_until("a restart", LIMIT, look, |seen| *seen == format!("true {status}"));
 }
 
 /// Makes more events than the engine keeps: one for each update, here to the default value.
 fn push_out_events(container: &str) {
-    let said = docker(&[&["update", "--cpu-shares=1024"][..], &[container; 260]].concat());
-    assert!(said.success, "{}", said.err);
+    docker(&[&["update", "--cpu-shares=1024"][..], &[container; 260]].concat()).expect_success();
 }
 
 /// Changes a store's files with a shell command, and waits until it fails again and again.
@@ -156,8 +152,7 @@ fn disconnected_processes_are_reported_and_up_replaces_them() {
     let network = format!("{}_cluster", laptop.name);
     let services = ["door", "controllers2", "scheduler1", "store3", "node1-net"];
     for service in services {
-        let said = docker(&["network", "disconnect", &network, &format!("{}-{service}", laptop.name)]);
-        assert!(said.success, "{}", said.err);
+        docker(&["network", "disconnect", &network, &format!("{}-{service}", laptop.name)]).expect_success();
     }
     let answer = assert_reported(&laptop, 3, &["door is disconnected", "controllers2 is disconnected", "repair: `balsa up"]);
     assert_eq!(answer["failing_processes"].as_array().map(Vec::len), Some(services.len()));

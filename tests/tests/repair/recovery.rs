@@ -56,8 +56,7 @@ fn the_cluster_goes_on_from_a_survivor() {
 #[test]
 fn a_backup_replaces_the_stores_of_a_running_a_broken_and_a_new_cluster() {
     let laptop = cluster("repair-restore");
-    let said = run(&mut laptop.program(&["store", "backup", "../backup", "--cluster", &laptop.name]));
-    assert!(said.success, "{}", said.err);
+    run(&mut laptop.program(&["store", "backup", "../backup", "--cluster", &laptop.name])).expect_success();
     laptop.until(&["create", "configmap", "later"], "created");
     let mut bytes = fs::read(laptop.home.join("backup")).unwrap();
     fs::write(laptop.home.join("cut"), &bytes[..1000]).unwrap();

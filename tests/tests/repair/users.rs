@@ -25,9 +25,7 @@ const OWN_PORTS: [&str; 6] = [
 ];
 
 fn succeeds(command: &mut Command) -> String {
-    let said = run(command);
-    assert!(said.success, "{command:?}: {}{}", said.out, said.err);
-    said.out + &said.err
+    run(command).expect_success().printed()
 }
 
 #[test]

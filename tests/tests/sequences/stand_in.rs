@@ -41,9 +41,7 @@ fn command(laptop: &Laptop, network: &str, line: &str) -> Command {
 }
 
 fn docker_ok(line: &str) -> String {
-    let said = docker(&Vec::from_iter(line.split(' ')));
-    assert!(said.success, "docker {line}: {}", said.err);
-    said.out
+    docker(&Vec::from_iter(line.split(' '))).expect_success().out
 }
 
 /// The containers, volumes and networks of a cluster of Balsa.
@@ -91,9 +89,7 @@ impl Kind {
     }
 
     fn kubectl(&self, line: &str) -> String {
-        let said = run(Command::new(kubectl_program()).env("KUBECONFIG", &self.kubeconfig).args(line.split(' ')));
-        assert!(said.success, "kubectl {line}: {}", said.err);
-        said.out
+        run(Command::new(kubectl_program()).env("KUBECONFIG", &self.kubeconfig).args(line.split(' '))).expect_success().out
     }
 
     fn imitation(&self) -> String {
@@ -147,9 +143,7 @@ impl Kind {
     }
 
     fn clusters(&self, laptop: &Laptop) -> Vec<String> {
-        let said = run(&mut command(laptop, &self.real, "get clusters"));
-        assert!(said.success, "{}", said.err);
-        said.out.lines().map(str::to_owned).collect()
+        run(&mut command(laptop, &self.real, "get clusters")).expect_success().out.lines().map(str::to_owned).collect()
     }
 
     /// `holder` is how a refusal has to call the cluster, if it is known to exist.

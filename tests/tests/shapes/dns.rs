@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::{run, wait_for};
+use balsa_tests::{run, wait_until};
 use serde_json::json;
 
 use crate::harness::Shaped;
@@ -12,10 +12,8 @@ fn pods_reach_ingresses_by_the_browsers_url_and_follow_the_corefile() {
     let cluster = Shaped::start("metrics-dns", 7710, "version: 1\nnodes: 1\n");
     let kubectl = |line: &str| cluster.kubectl_ok(&Vec::from_iter(line.split(' ')));
     let fetch = |host: &str| {
-        wait_for(host, Duration::from_secs(60), || {
-            let said = cluster.kubectl(&["exec", "web", "--", "wget", "-qO-", &format!("http://{host}/hostname")]);
-            if said.out.trim() == "web" { Ok(()) } else { Err(said.out + &said.err) }
-        });
+        let look = || cluster.kubectl(&["exec", "web", "--", "wget", "-qO-", &format!("http://{host}/hostname")]);
+        wait_until(host, Duration::from_secs(60), look, |said| said.out.trim() == "web");
     };
     kubectl("run web --image=balsa/busybox:1 --port=80 --expose -- httpd -f -p 80 -h /etc");
     kubectl("create ingress web --rule=web.localhost/*=web:80 --rule=*.shop.test/*=web:80");
@@ -30,10 +28,8 @@ fn pods_reach_ingresses_by_the_browsers_url_and_follow_the_corefile() {
     let change = |added: &str, warning: &str| {
         let patch = json!({"data": {"Corefile": first.replace("ready", added)}}).to_string();
         cluster.kubectl_ok(&["patch", "configmap", "coredns", "-n", "kube-system", "-p", &patch]);
-        wait_for(warning, Duration::from_secs(60), || {
-            let said = run(&mut cluster.laptop.command("why", &["configmap/coredns", "-n", "kube-system"]));
-            if said.out.contains(warning) { Ok(()) } else { Err(said.out + &said.err) }
-        });
+        let look = || run(&mut cluster.laptop.command("why", &["configmap/coredns", "-n", "kube-system"]));
+        wait_until(warning, Duration::from_secs(60), look, |said| said.out.contains(warning));
     };
     change(&added, "line 11: `whoami` is ignored");
     fetch("web.localhost:7712");

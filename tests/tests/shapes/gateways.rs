@@ -4,7 +4,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use balsa_tests::http::{Connection, until};
-use balsa_tests::{run, wait_for};
+use balsa_tests::{run, wait_text};
 use serde_json::{Value, json};
 
 use crate::harness::Shaped;
@@ -63,11 +63,7 @@ fn gateway(cluster: &Shaped, class: &str, listeners: Value) {
 }
 
 fn await_text(text: &str, ask: impl Fn() -> balsa_tests::Said) {
-    wait_for(text, Duration::from_secs(60), || {
-        let said = ask();
-        let all = said.out + &said.err;
-        if all.contains(text) { Ok(()) } else { Err(all) }
-    });
+    wait_text(text, Duration::from_secs(60), || ask().printed());
 }
 
 #[test]

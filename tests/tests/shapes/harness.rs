@@ -53,9 +53,7 @@ impl Shaped {
 
     /// The same, expecting success. Returns all that it printed.
     pub fn up(&self, config: &str, flags: &[&str]) -> String {
-        let said = self.try_up(config, flags);
-        assert!(said.success, "up {flags:?}: {}{}", said.out, said.err);
-        said.out + &said.err
+        self.try_up(config, flags).expect_success().printed()
     }
 }
 

@@ -1,11 +1,9 @@
 //! kind's config file through the program: `--dry-run` with the services' real parsers, and a cluster that follows its file.
 
 use std::fs::{self, File};
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::time::Duration;
 
-use balsa_tests::{run, wait_for};
+use balsa_tests::{http, run, wait_for};
 
 use crate::harness::Shaped;
 
@@ -60,18 +58,9 @@ spec:
 {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {type: NodePort, selector: {app: web}, ports: [{port: 80, nodePort: 30080}]}}
 ";
 
-fn fetch_notes() -> std::io::Result<String> {
-    let mut stream = TcpStream::connect("127.0.0.1:7205")?;
-    stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-    stream.write_all(b"GET /notes HTTP/1.0\r\n\r\n")?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    Ok(answer)
-}
-
 fn await_node_port(is_served: bool) {
     wait_for(&format!("the node port is served: {is_served}"), Duration::from_secs(60), || {
-        let answer = fetch_notes().unwrap_or_else(|error| error.to_string());
+        let answer = http::get(7205, "/notes").unwrap_or_else(|error| error.to_string());
         if answer.ends_with("the user's\n") == is_served { Ok(()) } else { Err(answer) }
     });
 }

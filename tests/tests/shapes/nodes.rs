@@ -3,7 +3,7 @@
 use std::net::{TcpStream, UdpSocket};
 use std::time::Duration;
 
-use balsa_tests::{http, wait_for};
+use balsa_tests::{http, wait_for, wait_success};
 use serde_json::json;
 
 use crate::harness::Shaped;
@@ -16,10 +16,7 @@ fn await_in_cgroup(cluster: &Shaped, pattern: &str) {
     let line = format!(
         "for group in {group}; do cat $group/cpu.cfs_quota_us $group/cpu.max $group/cpu.stat; done | grep -E '{pattern}'"
     );
-    wait_for(pattern, Duration::from_secs(60), || {
-        let said = cluster.as_root(&line);
-        if said.success { Ok(()) } else { Err(said.err) }
-    });
+    wait_success(pattern, Duration::from_secs(60), || cluster.as_root(&line));
 }
 
 const SIZES: &str = "version: 1

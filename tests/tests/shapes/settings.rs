@@ -38,15 +38,12 @@ fn words(line: &str) -> Vec<&str> {
 
 /// Runs a script in the project folder.
 fn shell(cluster: &Shaped, script: &str) -> String {
-    let said = run(Command::new("sh").args(["-ec", script]).current_dir(cluster.laptop.project()));
-    assert!(said.success, "{script}: {}", said.err);
-    said.out
+    run(Command::new("sh").args(["-ec", script]).current_dir(cluster.laptop.project())).expect_success().out
 }
 
 /// What `kubectl auth whoami` prints for a token alone.
 fn whoami(cluster: &Shaped, token: &str) -> String {
-    let credentials = cluster.laptop.kubectl(&["config", "set-credentials", "token", "--token", token]);
-    assert!(credentials.success, "{}", credentials.err);
+    cluster.laptop.kubectl(&["config", "set-credentials", "token", "--token", token]).expect_success();
     let said = cluster.laptop.kubectl(&words("--user token auth whoami"));
     said.out + &said.err
 }
@@ -108,9 +105,8 @@ struct Server(&'static str);
 impl Server {
     fn start(name: &'static str, flags: &str, script: &str) -> Self {
         docker(&["rm", "-f", name]);
-        let said =
-            docker(&[words(&format!("run -d --pull=never --name={name} {flags} balsa/busybox:1 sh -c")), vec![script]].concat());
-        assert!(said.success, "{}", said.err);
+        docker(&[words(&format!("run -d --pull=never --name={name} {flags} balsa/busybox:1 sh -c")), vec![script]].concat())
+            .expect_success();
         Self(name)
     }
 }
@@ -210,9 +206,7 @@ fn nodes_pull_with_a_login_and_from_a_mirror() {
     let registry = |line: &str| {
         let path = format!("{}:{}", laptop.project().display(), std::env::var("PATH").expect("a PATH"));
         let mut command = laptop.program(&words(&format!("registry {line} --cluster settings-pulls")));
-        let said = run(command.env("DOCKER_CONFIG", laptop.project()).env("PATH", path));
-        assert!(said.success, "{said:?}");
-        said.out
+        run(command.env("DOCKER_CONFIG", laptop.project()).env("PATH", path)).expect_success().out
     };
     registry("login localhost:7327");
     assert_eq!(registry("list"), "localhost:7327\n");

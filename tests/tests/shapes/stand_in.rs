@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use balsa_tests::laptop::Laptop;
-use balsa_tests::{Said, docker, kubectl_program, repository, run, wait_for};
+use balsa_tests::{Said, docker, kubectl_program, repository, run, wait_output};
 
 /// A user with `kind`, `balsa` and `kubectl` on the PATH. Each has a name for its cluster, and for its network in place of `kind`.
 struct User {
@@ -43,21 +43,15 @@ impl User {
 
     /// Returns the standard output.
     fn ok(&self, script: &str) -> String {
-        let said = self.run(script);
-        assert!(said.success, "{script}: {}{}", said.out, said.err);
-        said.out
+        self.run(script).expect_success().out
     }
 
     fn refused(&self, script: &str, cause: &str) {
-        let said = self.run(script);
-        assert!(said.code == 1 && said.err.contains(cause), "{script} did not fail with {cause:?}: {}{}", said.out, said.err);
+        self.run(script).expect_refusal(cause);
     }
 
     fn until(&self, script: &str, text: &str) {
-        wait_for(script, Duration::from_secs(90), || {
-            let said = self.run(script);
-            if said.success && said.out.contains(text) { Ok(()) } else { Err(said.out + &said.err) }
-        });
+        wait_output(text, Duration::from_secs(90), || self.run(script));
     }
 
     fn write(&self, file: &str, text: &str) {
@@ -237,8 +231,7 @@ fn the_action_creates_a_cluster_and_deletes_only_that() {
         command.envs(saved.lines().filter_map(|line| line.split_once('=')).map(|(name, value)| (format!("STATE_{name}"), value)));
         run(&mut command)
     };
-    let first = call("first", false);
-    assert!(first.success, "{}", first.err);
+    call("first", false).expect_success();
     user.ok("$(tail -1 path)/kind version | grep Balsa; kubectl get node test-action-control-plane");
     assert!(call("second", false).err.contains("already exist"));
     assert!(call("second", true).success && user.is_listed());

@@ -3,7 +3,7 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use balsa_tests::{Background, wait_for};
+use balsa_tests::{Background, wait_for, wait_text};
 use serde_json::Value;
 
 use crate::harness::Shaped;
@@ -31,10 +31,7 @@ pub fn during(cluster: &Shaped, fault: &str, check: impl FnOnce()) {
     let words = Vec::from_iter(fault.split(' ').chain(["--until-healed"]));
     let mut command = cluster.laptop.command("fault", &words);
     let mut injection = Background::start(command.stdout(Stdio::null()));
-    wait_for(fault, Duration::from_secs(60), || {
-        let listed = cluster.laptop.ok("fault", &["list", "-o", "json"]);
-        if listed.contains("untilHealed") { Ok(()) } else { Err(listed) }
-    });
+    wait_text("untilHealed", Duration::from_secs(60), || cluster.laptop.ok("fault", &["list", "-o", "json"]));
     check();
     cluster.laptop.ok("fault", &["heal"]);
     assert!(injection.0.wait().expect("its end").success(), "{fault} did not take effect");

@@ -51,8 +51,7 @@ impl Token {
     }
 
     fn check_works(&self, laptop: &Laptop) {
-        let said = request(laptop, &self.ca, &["--token", &self.text]);
-        assert!(said.success, "{}", said.err);
+        request(laptop, &self.ca, &["--token", &self.text]).expect_success();
     }
 }
 

@@ -25,9 +25,7 @@ fn write_files(laptop: &Laptop) {
 fn type_in(laptop: &Laptop, line: &str) -> String {
     let balsa = laptop.program(&[]);
     let script = format!(r#"PATH="$(dirname "$0"):$PATH"; {line}"#);
-    let said = run(laptop.start("sh").args(["-c", &script]).arg(balsa.get_program()));
-    assert!(said.success, "{line}: {}{}", said.out, said.err);
-    said.out
+    run(laptop.start("sh").args(["-c", &script]).arg(balsa.get_program())).expect_success().out
 }
 
 #[test]

@@ -93,8 +93,7 @@ impl Tag {
         let dockerfile = format!("FROM balsa/busybox:1\nLABEL version={}-{version}\n", self.0);
         fs::write(folder.path().join("Dockerfile"), dockerfile).unwrap();
         docker(&["rmi", self.0]);
-        let said = docker(&["build", "--quiet", "--tag", self.0, folder.path().to_str().unwrap()]);
-        assert!(said.success, "{}", said.err);
+        docker(&["build", "--quiet", "--tag", self.0, folder.path().to_str().unwrap()]).expect_success();
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use balsa_tests::laptop::Laptop;
 use balsa_tests::snapshot::Snapshot;
-use balsa_tests::{kubectl_program, run, wait_for};
+use balsa_tests::{kubectl_program, run, wait_success};
 use serde_json::Value;
 
 use crate::{field, marked_cluster, pod_containers};
@@ -17,10 +17,7 @@ fn revision_of_mark(laptop: &Laptop) -> u64 {
 fn mark_at(laptop: &Laptop, revision: u64) -> String {
     let mut command = laptop.command("at", &[&format!("rev:{revision}"), "--"]);
     command.arg(kubectl_program()).args(["get", "configmap", "mark", "-o", "jsonpath={.data.text}"]);
-    wait_for("the history", Duration::from_secs(30), || {
-        let said = run(&mut command);
-        if said.success { Ok(said.out) } else { Err(said.err) }
-    })
+    wait_success("the history", Duration::from_secs(30), || run(&mut command))
 }
 
 fn check_watch_has_expired(laptop: &Laptop, revision: u64) {

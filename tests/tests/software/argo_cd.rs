@@ -127,8 +127,7 @@ fn use_definitions(cluster: &Cluster) {
         ("Application", application(json!(3)), application(json!("many"))),
         ("ApplicationSet", set(json!(3)), set(json!("many"))),
     ] {
-        let said = create(cluster, kind, "valid", &valid);
-        assert!(said.success, "{kind}: {}", said.err);
+        create(cluster, kind, "valid", &valid).expect_success();
         assert_eq!(cluster.get(&[kind, "valid", "-n", NAMESPACE]).expect("it is stored")["spec"], valid);
         let said = create(cluster, kind, "invalid", &invalid);
         assert!(!said.success && said.err.contains("syncPolicy.retry.limit"), "{kind}: {}{}", said.out, said.err);

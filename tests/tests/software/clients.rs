@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use balsa_databases::{Answer, Client, Level, Login, Outcome, Protocol, Request, Settings};
-use balsa_tests::{Background, run, wait_for};
+use balsa_tests::{Background, run, wait_for, wait_until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -107,10 +107,8 @@ impl Server {
         must(&mut set, json!({"f": "set-up"}));
         must(&mut set, json!({"f": "add", "value": 7}));
         let wait_for_effect = || {
-            wait_for("the write without an answer", LIMIT, || {
-                let found = must(&mut set, json!({"f": "read"}));
-                if found == json!([7, CUT]) { Ok(()) } else { Err(found.to_string()) }
-            });
+            let look = || must(&mut set, json!({"f": "read"}));
+            wait_until("the write without an answer", LIMIT, look, |found| *found == json!([7, CUT]));
         };
         assert_eq!(self.cut(true, &CUT.to_string(), &Request::Add { value: CUT }, wait_for_effect).outcome, Outcome::Info);
 
@@ -147,9 +145,7 @@ impl Server {
     fn shell(&self, path: &str, line: &str) -> String {
         let mut shell = Command::new("sh");
         shell.args(["-ec", line]).current_dir(self.folder.path()).env("PATH", path).env("PORT", self.address.port().to_string());
-        let said = run(&mut shell);
-        assert!(said.success, "{line}: {}", said.err);
-        said.out
+        run(&mut shell).expect_success().out
     }
 }
 

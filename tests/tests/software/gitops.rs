@@ -53,8 +53,7 @@ fn install_chart(laptop: &Laptop, chart: &Path) {
     fs::write(&file, values.to_string()).unwrap();
     let mut helm = argo_cd::helm(&laptop.home);
     helm.env("KUBECONFIG", laptop.state().join("kubeconfig")).args(["install", "argocd"]).arg(chart);
-    let said = run(helm.arg("--values").arg(file));
-    assert!(said.success, "helm install: {}{}", said.out, said.err);
+    run(helm.arg("--values").arg(file)).expect_success();
     for workload in ["deployment/argocd-redis", "deployment/argocd-repo-server", "statefulset/argocd-application-controller"] {
         laptop.until(&["rollout", "status", workload, "--timeout=15s"], "");
     }
@@ -80,11 +79,7 @@ fn install_application(laptop: &Laptop) {
 
 /// Commits a ConfigMap with this name, and waits until that commit is Synced. Returns the names of all that are deployed.
 fn deploy_commit(name: &str, kubectl: impl Fn(&[&str]) -> Said) -> String {
-    let output = |words: &[&str]| {
-        let said = kubectl(words);
-        assert!(said.success, "kubectl {words:?}: {}", said.err);
-        said.out
-    };
+    let output = |words: &[&str]| kubectl(words).expect_success().out;
     let object = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "labels": {"from": "git"}}});
     let script = format!(
         "cd /v/shop; echo '{object}' >{name}.json; git add .
@@ -105,8 +100,7 @@ fn deploy_commit(name: &str, kubectl: impl Fn(&[&str]) -> Said) -> String {
 fn import_on_another_engine(file: &Path) {
     let Some(bed) = Bed::start("argo-cd", &[]) else { return };
     let copy_images = format!(r#"docker save {IMAGE} {REDIS_IMAGE} | docker --host "unix://$0" load"#);
-    let said = run(Command::new("sh").args(["-c", &copy_images]).arg(bed.socket()));
-    assert!(said.success, "{}", said.err);
+    run(Command::new("sh").args(["-c", &copy_images]).arg(bed.socket())).expect_success();
     let copy = bed.home().join("file");
     fs::copy(file, &copy).unwrap();
     std::os::unix::fs::chown(copy, Some(USER), None).unwrap();

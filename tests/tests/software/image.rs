@@ -43,8 +43,7 @@ impl Image {
     /// `content` has names of programs, which go to /usr/local/bin, absolute paths, and pairs as in `/here:/there`.
     /// `instructions` end the Dockerfile.
     pub fn build(tag: &str, content: &[&str], instructions: &str) -> Self {
-        let said = run(Command::new("sh").args(["-c", BUILD, tag]).args(content).env("INSTRUCTIONS", instructions));
-        assert!(said.success, "{}", said.err);
+        run(Command::new("sh").args(["-c", BUILD, tag]).args(content).env("INSTRUCTIONS", instructions)).expect_success();
         Self(tag.to_owned())
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use balsa_tests::{Background, Cluster, docker, repository, run, wait_for};
+use balsa_tests::{Background, Cluster, docker, repository, run, wait_for, wait_until};
 use serde_json::{Value, json};
 
 const VERSION: &str = "4.3.0";
@@ -67,8 +67,7 @@ struct Image;
 impl Image {
     fn build(spark: &Path) -> Self {
         let sources = repository().join("tests/tests/software");
-        let said = run(Command::new("sh").args(["-c", BUILD, "sh"]).arg(spark).arg(IMAGE).current_dir(sources));
-        assert!(said.success, "{}", said.err);
+        run(Command::new("sh").args(["-c", BUILD, "sh"]).arg(spark).arg(IMAGE).current_dir(sources)).expect_success();
         Self
     }
 }
@@ -142,10 +141,8 @@ fn a_job_runs_in_cluster_mode_to_its_end() {
     assert_eq!(result["sums"], json!(sums));
     let hosts: Vec<String> = serde_json::from_value(result["hosts"].clone()).expect("a list of names");
     assert!(hosts.len() == 4 && hosts.iter().all(|host| host.contains("-exec-")), "executors did not do the work: {hosts:?}");
-    wait_for("the driver has deleted its executors", Duration::from_secs(90), || {
-        let pods = cluster.kubectl_ok(&["get", "pods", "-n", NAMESPACE, "-o", "name"]);
-        if pods == "pod/driver\n" { Ok(()) } else { Err(pods) }
-    });
+    let look = || cluster.kubectl_ok(&["get", "pods", "-n", NAMESPACE, "-o", "name"]);
+    wait_until("the driver has deleted its executors", Duration::from_secs(90), look, |pods| pods == "pod/driver\n");
     // Docker keeps an image while a container has it.
     cluster.kubectl_ok(&["delete", "pod", "driver", "-n", NAMESPACE]);
 }

@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use balsa_tests::chaos::Bench;
-use balsa_tests::{Background, docker, wait_for};
+use balsa_tests::{Background, docker, wait_for, wait_until};
 
 /// The server tells its own time in a header. The containers share a PID namespace, which must not matter.
 const POD: &str = r#"
@@ -58,10 +58,7 @@ fn only_the_victim_gets_the_shifted_time_until_it_is_healed() {
 
     // On a busy machine, the process of an exec can read the time before the injector has found it.
     let await_offsets = |expected: [i64; 3]| {
-        wait_for("the shifted time", Duration::from_secs(60), || {
-            let found = offsets("victim");
-            if found == expected { Ok(()) } else { Err(format!("{found:?}")) }
-        });
+        wait_until("the shifted time", Duration::from_secs(60), || offsets("victim"), |found| *found == expected);
     };
 
     let _tool = skew(&bench, &["--by=2h"]);

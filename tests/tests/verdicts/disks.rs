@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use balsa_tests::chaos::Bench;
 use balsa_tests::laptop::{Laptop, SMALL};
-use balsa_tests::{Background, Said, docker, wait_for};
+use balsa_tests::{Background, Said, docker, wait_for, wait_success, wait_until};
 
 const MANIFEST: &str = include_str!("disks.yaml");
 const LIMIT: Duration = Duration::from_secs(60);
@@ -35,9 +35,8 @@ impl Database {
 
     /// Repeats a shell line in the pod until it succeeds.
     fn until(&self, line: &str) {
-        wait_for(line, LIMIT, || {
-            let said = self.0.cluster.kubectl(&["-n", &self.0.namespace.name, "exec", "db-0", "--", "sh", "-c", line]);
-            if said.success { Ok(()) } else { Err(said.err) }
+        wait_success(line, LIMIT, || {
+            self.0.cluster.kubectl(&["-n", &self.0.namespace.name, "exec", "db-0", "--", "sh", "-c", line])
         });
     }
 
@@ -151,10 +150,7 @@ fn loop_devices(text: &str) -> usize {
 }
 
 fn await_no_device(text: &str) {
-    wait_for("the end of the loop devices", LIMIT, || match loop_devices(text) {
-        0 => Ok(()),
-        count => Err(format!("{count} are left")),
-    });
+    wait_until("the end of the loop devices", LIMIT, || loop_devices(text), |count| *count == 0);
 }
 
 /// In the store, and unsynced on the volume.

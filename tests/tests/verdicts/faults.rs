@@ -97,9 +97,7 @@ impl Tool {
 }
 
 fn heal(bench: &Bench) -> String {
-    let said = bench.cluster.balsa("fault", &["heal"]);
-    assert!(said.success, "{}", said.err);
-    said.out
+    bench.cluster.balsa("fault", &["heal"]).expect_success().out
 }
 
 fn faults(run: &Run) -> &[Value] {

@@ -122,8 +122,7 @@ fn heal_removes_the_clone_of_a_killed_run() {
     assert!(lines.inspect(|line| eprintln!("{line}")).any(|line| line.contains("of faults")));
     tool.0.kill().and_then(|()| tool.0.wait()).expect("killed");
     assert_eq!(remains(&bench), [true; 3]);
-    let healed = bench.cluster.balsa("fault", &["heal"]);
-    assert!(healed.success, "{}", healed.err);
+    bench.cluster.balsa("fault", &["heal"]).expect_success();
     assert_eq!(remains(&bench), [false; 3]);
 }
 

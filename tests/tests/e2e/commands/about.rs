@@ -17,9 +17,7 @@ fn kubectl(line: &str) -> balsa_tests::Said {
 
 #[track_caller]
 fn ok(line: &str) -> String {
-    let said = kubectl(line);
-    assert!(said.success, "kubectl {line}: {}{}", said.out, said.err);
-    said.out
+    kubectl(line).expect_success().out
 }
 
 #[test]

@@ -46,9 +46,7 @@ const ROLE: &str = "{apiVersion: rbac.authorization.k8s.io/v1, kind: Role, metad
 fn roles_are_reconciled() {
     let shell = Shell::new("ac-reconcile");
     let reconcile = |options: &str, verb: &str| {
-        let said = shell.with_input(&format!("auth reconcile{options}"), &ROLE.replace("VERB", verb));
-        assert!(said.success, "{}", said.err);
-        format!("{}{}", said.out, said.err)
+        shell.with_input(&format!("auth reconcile{options}"), &ROLE.replace("VERB", verb)).expect_success().printed()
     };
     has(&reconcile("", "get"), &["role.rbac.authorization.k8s.io/rec reconciled", "reconciliation required create", "Verbs:[get]"]);
     has(&reconcile("", "list"), &["reconciliation required update", "missing rules added", "Verbs:[list]"]);

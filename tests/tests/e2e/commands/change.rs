@@ -49,12 +49,7 @@ fn unknown_fields(shell: &Shell) {
 fn apply_sets(shell: &Shell) {
     let apply = |manifest: &str| {
         let mut command = shell.command("apply --prune --applyset=secrets/members -f -");
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("manifest.yaml");
-        std::fs::write(&path, format!("# a manifest\n{manifest}")).expect("a file");
-        let said = balsa_tests::run(command.env("KUBECTL_APPLYSET", "true").stdin(std::fs::File::open(path).expect("the file")));
-        assert!(said.success, "{}{}", said.out, said.err);
-        said.out
+        balsa_tests::run_with_input(command.env("KUBECTL_APPLYSET", "true"), &format!("# a manifest\n{manifest}")).expect_success().out
     };
     let both = two(&map("red", "a: '1'"), &map("blue", "a: '1'"));
     assert_eq!(apply(&both), "configmap/red created\nconfigmap/blue created\n");

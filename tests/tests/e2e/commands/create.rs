@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::wait_for;
+use balsa_tests::wait_until;
 
 use super::{Shell, has};
 
@@ -83,20 +83,16 @@ fn objects_go_as_asked() {
     let shell = Shell::new("ac-delete");
     for name in ["background", "foreground", "orphan"] {
         shell.feed("apply", &OWNER.replace("NAME", name));
-        wait_for("its pod", Duration::from_secs(60), || {
-            let pods = shell.ok(&format!("get pods -l app={name} -o name"));
-            if pods.is_empty() { Err(pods) } else { Ok(()) }
-        });
+        let look = || shell.ok(&format!("get pods -l app={name} -o name"));
+        wait_until("its pod", Duration::from_secs(60), look, |pods| !pods.is_empty());
         let deleted = shell.ok(&format!("delete rs {name} --cascade={name}"));
         has(&deleted, &[&format!("replicaset.apps \"{name}\" deleted")]);
     }
     assert_eq!(shell.ok("get pods -l app=foreground -o name"), "", "foreground waits for the pods");
     let orphan = shell.ok("get pods -l app=orphan -o jsonpath={.items[*].metadata.ownerReferences}");
     assert_eq!(orphan, "", "the owner is still named");
-    wait_for("the garbage collector", Duration::from_secs(60), || {
-        let left = shell.ok("get pods -l app=background -o name");
-        if left.is_empty() { Ok(()) } else { Err(left) }
-    });
+    let look = || shell.ok("get pods -l app=background -o name");
+    wait_until("the garbage collector", Duration::from_secs(60), look, |left| left.is_empty());
     has(&shell.ok("delete pods -l app=orphan --now"), &["deleted"]);
     has(&shell.ok("delete pods -l app=orphan"), &[""]);
     has(&shell.fails("delete pod nope"), &["Error from server (NotFound): pods \"nope\" not found"]);

@@ -1,11 +1,10 @@
 //! Into pods: logs, exec, attach, cp, port-forward, debug.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpStream;
+use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 use std::time::Duration;
 
-use balsa_tests::wait_for;
+use balsa_tests::{http, wait_for, wait_until};
 
 use super::{Shell, has};
 
@@ -67,27 +66,16 @@ fn exec_attach_and_copies() {
 fn a_service_is_forwarded_to_its_pod() {
     let shell = started("ac-forward");
     shell.ok("expose pod t --port=80 --target-port=8080");
-    wait_for("the Service's endpoint", Duration::from_secs(30), || {
-        let slices = shell.ok("get endpointslices -l kubernetes.io/service-name=t -o jsonpath={.items[*].endpoints[*].addresses}");
-        if slices.is_empty() { Err(slices) } else { Ok(()) }
-    });
+    let look = || shell.ok("get endpointslices -l kubernetes.io/service-name=t -o jsonpath={.items[*].endpoints[*].addresses}");
+    wait_until("the Service's endpoint", Duration::from_secs(30), look, |slices| !slices.is_empty());
     let mut child = shell.command("port-forward svc/t :80").stdout(Stdio::piped()).spawn().expect("kubectl");
     let mut first = String::new();
     let mut said = BufReader::new(child.stdout.take().expect("piped"));
     said.read_line(&mut first).expect("a line");
     has(&first, &["Forwarding from 127.0.0.1:", "-> 8080"]);
     let port: u16 = first.split("127.0.0.1:").nth(1).and_then(|rest| rest.split(' ').next()?.parse().ok()).expect("a port");
-    let page = wait_for("the page through the tunnel", Duration::from_secs(20), || {
-        let ask = || -> std::io::Result<String> {
-            let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-            stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-            stream.write_all(b"GET / HTTP/1.0\r\n\r\n")?;
-            let mut page = String::new();
-            stream.read_to_string(&mut page)?;
-            Ok(page)
-        };
-        ask().map_err(|error| error.to_string())
-    });
+    let ask = || http::get(port, "/").map_err(|error| error.to_string());
+    let page = wait_for("the page through the tunnel", Duration::from_secs(20), ask);
     child.kill().ok();
     child.wait().ok();
     has(&page, &["this page comes from a pod"]);
@@ -97,10 +85,8 @@ fn a_service_is_forwarded_to_its_pod() {
 fn pods_and_nodes_are_debugged() {
     let shell = started("ac-debug");
     shell.ok("debug t --image=balsa/busybox:1 --target=a -c eph -- sh -c 'echo from beside'");
-    wait_for("the ephemeral container", Duration::from_secs(60), || {
-        let said = shell.run("logs t -c eph");
-        if said.out == "from beside\n" { Ok(()) } else { Err(said.err) }
-    });
+    let look = || shell.run("logs t -c eph");
+    wait_until("the ephemeral container", Duration::from_secs(60), look, |said| said.out == "from beside\n");
     assert_eq!(shell.ok("get pod t -o jsonpath={.spec.ephemeralContainers[0].targetContainerName}"), "a");
     has(&shell.ok("describe pod t"), &["Ephemeral Containers:", "eph:"]);
     shell.ok("debug t --image=balsa/busybox:1 --copy-to=t-copy --set-image=a=balsa/busybox:1 -c more -- sleep 1000");
@@ -110,8 +96,6 @@ fn pods_and_nodes_are_debugged() {
     let said = shell.run(&format!("debug node/{node} --image=balsa/busybox:1 --profile=general -- sh -c 'ls -d /host/etc'"));
     has(&format!("{}{}", said.out, said.err), &["Creating debugging pod node-debugger-", &format!("on node {node}.")]);
     let debugger = shell.ok("get pods -o name").lines().find(|name| name.contains("node-debugger")).expect("a pod").to_owned();
-    wait_for("the node's files", Duration::from_secs(60), || {
-        let log = shell.run(&format!("logs {debugger}"));
-        if log.out == "/host/etc\n" { Ok(()) } else { Err(format!("{}{}", log.out, log.err)) }
-    });
+    let look = || shell.run(&format!("logs {debugger}"));
+    wait_until("the node's files", Duration::from_secs(60), look, |log| log.out == "/host/etc\n");
 }

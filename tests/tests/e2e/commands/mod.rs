@@ -22,8 +22,6 @@ mod nodes;
 mod rollout;
 mod show;
 
-use std::process::Stdio;
-
 use balsa_tests::{Cluster, Namespace, Said, run};
 
 /// kubectl in one namespace, fed with lines as a person types them.
@@ -77,16 +75,12 @@ impl Shell {
 
     /// What a command that succeeds prints.
     fn ok(&self, line: &str) -> String {
-        let said = self.run(line);
-        assert!(said.success, "kubectl {line}: exit {}\n{}{}", said.code, said.out, said.err);
-        said.out
+        self.run(line).expect_success().out
     }
 
     /// What a command that fails complains of.
     fn fails(&self, line: &str) -> String {
-        let said = self.run(line);
-        assert!(!said.success, "kubectl {line} succeeds:\n{}{}", said.out, said.err);
-        said.err
+        self.run(line).expect_failure().err
     }
 
     /// The same with a manifest on its standard input: `kubectl LINE -f -`.
@@ -98,20 +92,12 @@ impl Shell {
     }
 
     fn feed(&self, line: &str, manifest: &str) -> String {
-        let said = self.with_input(line, manifest);
-        assert!(said.success, "kubectl {line}: exit {}\n{}{}", said.code, said.out, said.err);
-        said.out
+        self.with_input(line, manifest).expect_success().out
     }
 
     /// The first lines that a command prints which goes on until it is ended.
     fn first_lines(&self, line: &str, count: usize) -> Vec<String> {
-        use std::io::{BufRead as _, BufReader};
-        let mut child = self.command(line).stdout(Stdio::piped()).spawn().expect("kubectl");
-        let out = BufReader::new(child.stdout.take().expect("piped"));
-        let lines = out.lines().take(count).map(|line| line.expect("text")).collect();
-        child.kill().ok();
-        child.wait().ok();
-        lines
+        balsa_tests::first_lines(&mut self.command(line), count)
     }
 }
 

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::wait_for;
+use balsa_tests::{wait_for, wait_until};
 
 use super::{Shell, has, heading};
 
@@ -41,10 +41,7 @@ fn a_node_is_drained_and_comes_back() {
     budget(&shell, &node);
     let drained = shell.ok(&format!("drain {node} --pod-selector=app=ac-drained --ignore-daemonsets --timeout=120s"));
     has(&drained, &[&format!("evicting pod ac-drain/{pod}"), &format!("pod/{pod} evicted"), &format!("node/{node} drained")]);
-    wait_for("the pod elsewhere", Duration::from_secs(60), || {
-        let other = node_of(&shell);
-        if other == node { Err(other) } else { Ok(()) }
-    });
+    wait_until("the pod elsewhere", Duration::from_secs(60), || node_of(&shell), |other| *other != node);
     unmanaged(&shell, &node);
     assert_eq!(shell.ok(&format!("uncordon {node}")).trim(), format!("node/{node} uncordoned"));
     tainted(&shell, &node);
@@ -53,10 +50,8 @@ fn a_node_is_drained_and_comes_back() {
 /// While a budget allows no disruption, a drain waits.
 fn budget(shell: &Shell, node: &str) {
     shell.ok("create poddisruptionbudget held --selector=app=ac-drained --min-available=1");
-    wait_for("the budget counted", Duration::from_secs(60), || {
-        let counted = shell.ok("get pdb held -o jsonpath={.status.currentHealthy}");
-        if counted == "1" { Ok(()) } else { Err(counted) }
-    });
+    let look = || shell.ok("get pdb held -o jsonpath={.status.currentHealthy}");
+    wait_until("the budget counted", Duration::from_secs(60), look, |counted| counted == "1");
     let refused = shell.fails(&format!("drain {node} --pod-selector=app=ac-drained --ignore-daemonsets --timeout=3s"));
     has(&refused, &["Cannot evict pod as it would violate the pod's disruption budget."]);
     shell.ok("delete pdb held");

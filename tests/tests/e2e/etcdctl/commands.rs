@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_tests::wait_for;
+use balsa_tests::{wait_for, wait_until};
 use serde_json::Value;
 
 use super::Ctl;
@@ -220,10 +220,8 @@ fn make_mirror(ctl: &Ctl) {
     let _mirror = ctl.start(&words);
     let mirrored = |key: &str| {
         let key = format!("mirror/to/{key}");
-        wait_for("the mirror follows", Duration::from_secs(30), || {
-            let said = ctl.first(&["get", &key, "--print-value-only"]);
-            if said.is_empty() { Err("nothing yet".to_owned()) } else { Ok(said) }
-        })
+        let look = || ctl.first(&["get", &key, "--print-value-only"]);
+        wait_until("the mirror follows", Duration::from_secs(30), look, |said| !said.is_empty())
     };
     assert_eq!(mirrored("a"), "1\n");
     ctl.first(&["put", "mirror/from/b", "2"]);

@@ -5,11 +5,11 @@ mod everyday;
 
 use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use balsa_tests::{Cluster, Said, run};
+use balsa_tests::{Background, Cluster, Said, run, run_with_input};
 
 /// etcdctl, and how it reaches the stores.
 pub struct Ctl {
@@ -50,17 +50,12 @@ impl Ctl {
     pub fn says(&self, endpoints: &str, words: &[&str], input: Option<&str>) -> Said {
         let mut command = self.command(endpoints, words);
         let Some(text) = input else { return run(command.stdin(Stdio::null())) };
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("input");
-        std::fs::write(&path, text).expect("a file");
-        run(command.stdin(std::fs::File::open(path).expect("the file")))
+        run_with_input(&mut command, text)
     }
 
     /// What a command that has to succeed prints.
     pub fn ok(&self, endpoints: &str, words: &[&str], input: Option<&str>) -> String {
-        let said = self.says(endpoints, words, input);
-        assert!(said.success, "etcdctl {words:?} at {endpoints}: {}{}", said.out, said.err);
-        said.out
+        self.says(endpoints, words, input).expect_success().out
     }
 
     /// The same at the first store.
@@ -70,9 +65,7 @@ impl Ctl {
 
     /// What a command that has to fail complains about.
     pub fn fails(&self, words: &[&str]) -> String {
-        let said = self.says(&self.endpoints[0], words, None);
-        assert!(!said.success, "etcdctl {words:?} should fail: {}", said.out);
-        said.err
+        self.says(&self.endpoints[0], words, None).expect_failure().err
     }
 
     /// Starts a command that goes on by itself.
@@ -82,13 +75,13 @@ impl Ctl {
         let (sender, lines) = mpsc::channel();
         let out = BufReader::new(child.stdout.take().expect("its output"));
         std::thread::spawn(move || out.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
-        Running { child, lines }
+        Running { _process: Background(child), lines }
     }
 }
 
 /// A command that goes on until it is dropped.
 pub struct Running {
-    child: Child,
+    _process: Background,
     lines: mpsc::Receiver<String>,
 }
 
@@ -101,12 +94,5 @@ impl Running {
                 return line;
             }
         }
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _gone = self.child.kill();
-        let _reaped = self.child.wait();
     }
 }

@@ -15,9 +15,7 @@ use crate::bed::Bed;
 const PKI: &str = ".local/share/balsa/balsa/pki";
 
 pub fn token(bed: &Bed, flags: &str) -> String {
-    let said = bed.try_type(&format!("balsa token {flags}"));
-    assert!(said.success, "{}", said.err);
-    said.out.trim().to_owned()
+    bed.try_type(&format!("balsa token {flags}")).expect_success().out.trim().to_owned()
 }
 
 pub fn up(bed: &Bed, flags: &str) -> String {

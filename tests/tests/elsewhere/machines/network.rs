@@ -16,9 +16,7 @@ pub fn try_on_router(line: &str) -> Said {
 }
 
 pub fn on_router(line: &str) -> String {
-    let said = try_on_router(line);
-    assert!(said.success, "{line}: {}{}", said.out, said.err);
-    said.out
+    try_on_router(line).expect_success().out
 }
 
 pub fn as_root(bed: &Bed, line: &str) -> String {
