@@ -83,8 +83,7 @@ impl Files {
 
 fn junit(report: &Report) -> String {
     let (entries, skipped, problems) = (report.results, report.skipped.len(), usize::from(report.problem.is_some()));
-    let escaped =
-        |text: &str| printable(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;");
+    let escaped = |text: &str| balsa_terminal::markup(&printable(text));
     let (tests, failures, errors) =
         (entries.len() + skipped + problems, count(entries, Outcome::Wrong), count(entries, Outcome::Undecided) + problems);
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");

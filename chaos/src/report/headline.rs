@@ -26,8 +26,7 @@ pub fn subject(experiment: &Experiment) -> String {
 }
 
 pub fn listed(names: &[&str]) -> String {
-    let more = names.len().saturating_sub(NAMED);
-    names[..names.len() - more].join(", ") + &if more > 0 { format!(" and {more} more") } else { String::new() }
+    balsa_terminal::abridged(names, NAMED)
 }
 
 /// `namespaces` are those with a user's pods.

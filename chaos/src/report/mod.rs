@@ -293,7 +293,7 @@ pub fn write(path: &Path, content: &str) -> Result<()> {
 
 /// Text for HTML and XML, in content and in attributes with double quotes.
 fn escaped(text: &str) -> String {
-    without_controls(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+    balsa_terminal::markup(&without_controls(text))
 }
 
 /// Seconds with milliseconds.

@@ -53,8 +53,7 @@ pub struct Survey {
 /// The first ten names, as one line of a message.
 pub fn some_of(names: &BTreeSet<String>) -> String {
     const SHOWN: usize = 10;
-    let first = Vec::from_iter(names.iter().take(SHOWN).map(|name| balsa_terminal::line(name))).join(", ");
-    if names.len() > SHOWN { format!("{first} and {} more", names.len() - SHOWN) } else { first }
+    balsa_terminal::abridged(&Vec::from_iter(names.iter().map(|name| balsa_terminal::line(name))), SHOWN)
 }
 
 impl Survey {

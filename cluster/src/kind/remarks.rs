@@ -57,9 +57,7 @@ pub struct Remarks(pub BTreeSet<Remark>);
 fn some_of(all: impl Iterator<Item = String>) -> (usize, String) {
     let mut seen = BTreeSet::new();
     let distinct = Vec::from_iter(all.filter(|one| seen.insert(one.clone())));
-    let shown = distinct[..distinct.len().min(SHOWN)].join(", ");
-    let rest = distinct.len().saturating_sub(SHOWN);
-    (distinct.len(), if rest == 0 { shown } else { format!("{shown} and {rest} more") })
+    (distinct.len(), balsa_terminal::abridged(&distinct, SHOWN))
 }
 
 fn line(group: &[&Remark]) -> String {

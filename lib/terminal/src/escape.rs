@@ -28,6 +28,11 @@ pub fn line(text: &str) -> String {
     escaped(text, |_| false)
 }
 
+/// Text for HTML and XML, in content and in attributes with double quotes. Control characters are left to the caller.
+pub fn markup(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+}
+
 /// JSON for people and programs. It escapes the control characters that JSON would allow raw.
 pub fn json(value: &impl serde::Serialize) -> serde_json::Result<String> {
     let escape = |c: char| if is_unsafe(c) && c != '\n' { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };

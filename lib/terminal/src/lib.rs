@@ -5,6 +5,7 @@
 //! |---|---|
 //! | styles, and the wrapping of one line (pure) | `line.rs` |
 //! | lines and tables (pure) | `text.rs` |
+//! | long lists, cut short (pure) | `list.rs` |
 //! | control characters (pure) | `escape.rs` |
 //! | commands that can be pasted | `shell.rs` |
 //! | the names of objects, as all verbs take them (pure) | `object.rs` |
@@ -15,6 +16,7 @@
 
 mod escape;
 mod line;
+mod list;
 mod object;
 pub mod progress;
 mod shell;
@@ -23,8 +25,9 @@ mod stream;
 mod tests;
 mod text;
 
-pub use escape::{json, line, printable};
+pub use escape::{json, line, markup, printable};
 pub use line::{Line, Style};
+pub use list::abridged;
 pub use object::{ObjectName, PartOrder};
 pub use shell::{assert_pastable, shell_word};
 pub use stream::{Output, eprint, error, print, print_data};

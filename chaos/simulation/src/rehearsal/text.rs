@@ -89,10 +89,7 @@ impl Effect {
 }
 
 fn abridged(names: &[String]) -> String {
-    match names.len().checked_sub(MAX_NAMES) {
-        Some(more @ 1..) => format!("{} and {more} more", names[..MAX_NAMES].join(", ")),
-        _ => names.join(", "),
-    }
+    balsa_terminal::abridged(names, MAX_NAMES)
 }
 
 /// One sentence for all objects of a kind with the same message.
