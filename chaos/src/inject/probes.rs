@@ -76,10 +76,7 @@ impl Probes {
         for (number, pair) in [(); 2].into_iter().flat_map(|()| (0..).zip(pairs)) {
             probes.send_one(hosts, pair, number);
         }
-        let sent = Instant::now();
-        while probes.arrivals().before.len() < pairs.len() && sent.elapsed() < BASELINE {
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        balsa_host::wait::until(BASELINE, Duration::from_millis(5), || probes.arrivals().before.len() >= pairs.len());
         let arrived = probes.arrivals().before.into_iter().filter_map(|number| pairs.get(usize::try_from(number).ok()?));
         probes.open = arrived.map(|(from, to)| (from.name.clone(), to.name.clone())).collect();
         probes

@@ -93,10 +93,7 @@ pub fn kill(targets: &[Process]) -> Result<String> {
     let mut pids: Vec<Pid> = targets.iter().filter_map(|target| main_pid(&target.container)).collect();
     pids.retain(|pid| signal::kill(*pid, Signal::SIGKILL).is_ok());
     ensure!(!pids.is_empty(), Missing("it had exited already".to_owned()));
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while pids.iter().copied().any(is_alive) {
-        ensure!(Instant::now() < deadline, "timed out waiting for the processes to exit");
-        std::thread::sleep(TICK);
-    }
+    let have_exited = balsa_host::wait::until(Duration::from_secs(30), TICK, || !pids.iter().copied().any(is_alive));
+    ensure!(have_exited, "timed out waiting for the processes to exit");
     Ok(format!("{} exited", describe(&pids)))
 }

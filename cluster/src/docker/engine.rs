@@ -7,7 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use balsa_engine::{Api, Lacks};
@@ -365,12 +365,8 @@ fn start(socket: &Path, log_dir: &Path, say: &dyn Fn(&str)) -> Result<Option<u32
 }
 
 fn wait(socket: &Path, limit: Duration) -> Result<()> {
-    let deadline = Instant::now() + limit;
-    while look(socket).is_err() || !answers() {
-        if Instant::now() > deadline {
-            bail!("the Docker Engine did not answer on {} within {} s", socket.display(), limit.as_secs());
-        }
-        std::thread::sleep(Duration::from_millis(200));
+    if !balsa_host::wait::until(limit, Duration::from_millis(200), || look(socket).is_ok() && answers()) {
+        bail!("the Docker Engine did not answer on {} within {} s", socket.display(), limit.as_secs());
     }
     Ok(())
 }

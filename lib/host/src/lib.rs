@@ -8,6 +8,7 @@
 pub mod machine;
 pub mod needs;
 pub mod run;
+pub mod wait;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -3,9 +3,10 @@
 use std::fs;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result};
+use balsa_tests::Background;
 
 use super::figures::cpu_micros;
 use crate::build::{self, Profile};
@@ -70,30 +71,17 @@ pub fn group(index: usize) -> Option<u32> {
     (has_all_ids && balsa_host::needs::is_root()).then(|| (1 << 30) + 8 * std::process::id() + index as u32)
 }
 
-/// A process, until this is dropped.
-pub struct Running(pub Child);
-
-impl Running {
-    /// Starts a measured service, with its output in `log`.
-    pub fn start(mut command: Command, arguments: &str, log: &Path) -> Result<Self> {
-        let log = fs::File::create(log)?;
-        command.args(arguments.split_whitespace()).env("RUST_LOG", "warn");
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        command.spawn().map(Self).with_context(|| format!("cannot start {}", command.get_program().display()))
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // Already gone is as good.
-        self.0.kill().ok();
-        self.0.wait().ok();
-    }
+/// Starts a measured service, with its output in `log`.
+pub fn start_server(mut command: Command, arguments: &str, log: &Path) -> Result<Background> {
+    let log = fs::File::create(log)?;
+    command.args(arguments.split_whitespace()).env("RUST_LOG", "warn");
+    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    command.spawn().map(Background).with_context(|| format!("cannot start {}", command.get_program().display()))
 }
 
 /// Running members; they end with this value.
 pub struct Members {
-    children: Vec<Running>,
+    children: Vec<Background>,
     names: Vec<String>,
     /// Where clients go.
     pub endpoints: Vec<String>,
@@ -132,7 +120,7 @@ impl Members {
                     data.display()
                 ),
             };
-            let child = Running::start(command, &arguments, &folder.join(format!("{name}.log")))?;
+            let child = start_server(command, &arguments, &folder.join(format!("{name}.log")))?;
             members.children.push(child);
             members.names.push(name);
             members.endpoints.push(format!("http://127.0.0.1:{client}"));

@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use balsa_host::run;
 use balsa_process::tls::TlsFiles;
+use balsa_tests::Background;
 use serde_json::{Value, json};
 
 use super::api::client::Client;
 use super::figures::{percentile, print_line};
-use super::members::Running;
 use crate::program::isolate;
 
 const REPLICAS: usize = 10;
@@ -58,12 +58,8 @@ fn kubectl(state: &Path, words: &str) -> Command {
     command
 }
 
-fn wait_until(what: &str, mut holds: impl FnMut() -> bool) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds() {
-        ensure!(Instant::now() < deadline, "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_secs(2));
-    }
+fn wait_until(what: &str, holds: impl FnMut() -> bool) -> Result<()> {
+    ensure!(balsa_host::wait::until(PATIENCE, Duration::from_secs(2), holds), "timed out waiting for {what}");
     Ok(())
 }
 
@@ -144,7 +140,7 @@ fn measure_one(program: &Path, pods: usize, rounds: u32) -> Result<()> {
     let (state, nodes) = (folder.path().join("state"), (applications * REPLICAS).div_ceil(PODS_PER_NODE));
     let mut dev = Command::new(program);
     dev.args(["dev", "--port", PORT, "--grpc-port", GRPC_PORT, "--state"]).arg(&state);
-    let _dev = dev.env("RUST_LOG", "error").stdout(Stdio::null()).spawn().map(Running)?;
+    let _dev = dev.env("RUST_LOG", "error").stdout(Stdio::null()).spawn().map(Background)?;
     wait_until("the cluster", || run::output(&mut kubectl(&state, "get serviceaccount default")).is_ok())?;
     let pki = state.join("pki");
     let admin = TlsFiles { ca: pki.join("ca.crt"), cert: pki.join("admin/tls.crt"), key: pki.join("admin/tls.key") };

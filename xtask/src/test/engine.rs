@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use balsa_cluster::docker::engine;
@@ -87,8 +87,5 @@ impl Drop for TestEngine {
 
 /// The engine of the next run refuses to start while this one is shutting down.
 fn wait_for_exit(process: &str) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while Path::new("/proc").join(process).exists() && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    balsa_host::wait::until(Duration::from_secs(30), Duration::from_millis(100), || !Path::new("/proc").join(process).exists());
 }

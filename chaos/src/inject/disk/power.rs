@@ -26,15 +26,8 @@ use crate::unsupported::Missing;
 const SETTLED: Duration = Duration::from_secs(15);
 
 /// Returns whether the condition came true in time.
-fn await_for(seconds: u64, mut condition: impl FnMut() -> bool) -> bool {
-    let deadline = Instant::now() + Duration::from_secs(seconds);
-    while !condition() {
-        if Instant::now() > deadline {
-            return false;
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    true
+fn await_for(seconds: u64, condition: impl FnMut() -> bool) -> bool {
+    balsa_host::wait::until(Duration::from_secs(seconds), Duration::from_millis(10), condition)
 }
 
 /// When it returns, no process of the victims runs another instruction. Returns those processes.

@@ -11,11 +11,12 @@ use balsa_host::run;
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::{Authority, signing_key_pem, write_private};
 use balsa_process::tls::{TlsFiles, TlsIdentity};
+use balsa_tests::Background;
 use serde_json::json;
 
 use super::client::Client;
 use crate::bench::figures::cpu_micros;
-use crate::bench::members::{self, Members, Running};
+use crate::bench::members::{self, Members, start_server};
 use crate::bench::memory;
 use crate::{build, peers};
 
@@ -70,7 +71,7 @@ fn free_ports() -> Result<u16> {
 
 /// A running system; it ends with this value.
 pub struct System {
-    apiserver: Running,
+    apiserver: Background,
     pub stores: Members,
     admin: TlsIdentity,
     authority: Authority,
@@ -125,7 +126,7 @@ impl System {
         write_private(&tokens, &format!("{token},bench,bench,{}\n", names::MASTERS))?;
         let arguments = format!("{arguments} --token-auth-file={}", tokens.display());
         let started = Instant::now();
-        let apiserver = Running::start(Command::new(&programs.apiserver), &arguments, &folder.join("apiserver.log"))?;
+        let apiserver = start_server(Command::new(&programs.apiserver), &arguments, &folder.join("apiserver.log"))?;
         let folder = folder.to_owned();
         let mut system = Self { apiserver, stores, admin, authority, folder, port, token, ready_ms: 0.0 };
         loop {

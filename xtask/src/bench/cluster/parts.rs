@@ -6,9 +6,10 @@ use std::process::Command;
 use anyhow::{Context as _, Result, bail};
 use balsa_process::identity::names;
 use balsa_process::tls::TlsFiles;
+use balsa_tests::Background;
 
 use crate::bench::api::system::{Programs, System};
-use crate::bench::members::Running;
+use crate::bench::members::start_server;
 
 /// One of the two systems that are compared.
 pub struct Side {
@@ -43,12 +44,12 @@ pub struct Part {
     pub name: &'static str,
     /// Where it serves `/metrics`.
     pub port: u16,
-    child: Running,
+    child: Background,
 }
 
 impl Part {
     fn start(name: &'static str, port: u16, program: &Path, folder: &Path, arguments: &str) -> Result<Self> {
-        let child = Running::start(Command::new(program), arguments, &folder.join(format!("{name}.log")))?;
+        let child = start_server(Command::new(program), arguments, &folder.join(format!("{name}.log")))?;
         Ok(Self { name, port, child })
     }
 
