@@ -25,7 +25,6 @@ use balsa_proto::etcd::etcdserverpb::{MoveLeaderRequest, StatusRequest, StatusRe
 use balsa_rest::{Client, Server};
 use bollard::models::ContainerSummary;
 use bollard::query_parameters::ListContainersOptionsBuilder;
-use clap::ValueEnum;
 use futures::future::join_all;
 use k8s_openapi::ListableResource;
 use k8s_openapi::api::core::v1::{Node, Service};
@@ -224,6 +223,14 @@ impl Cluster {
             observer: None,
             execs: Mutex::default(),
         })
+    }
+
+    /// Whether the engine says that a container has stopped or is gone.
+    pub async fn has_exited(&self, id: &str) -> bool {
+        match self.docker.inspect_container(id, None).await {
+            Ok(found) => found.state.and_then(|state| state.running) == Some(false),
+            Err(error) => matches!(error, bollard::errors::Error::DockerResponseServerError { status_code: 404, .. }),
+        }
     }
 
     /// Asks the engine for the cluster's size and ports.

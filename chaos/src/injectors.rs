@@ -10,7 +10,6 @@ use balsa_cluster::definition::layout::MOUNT;
 use balsa_cluster::docker::engine::force_remove;
 use balsa_cluster::docker::session::{Session, helper, like_an_agent, with_all_devices};
 use balsa_rest::drain::Drain;
-use bollard::errors::Error::DockerResponseServerError;
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum, HostConfig, HostConfigCgroupnsModeEnum};
 use bollard::query_parameters::KillContainerOptionsBuilder;
 use k8s_openapi::api::core::v1::Node;
@@ -98,10 +97,7 @@ impl<'a> Injector<'a> {
     }
 
     pub async fn has_exited(&self) -> bool {
-        match self.cluster.docker.inspect_container(&self.session.id, None).await {
-            Ok(found) => found.state.and_then(|state| state.running) == Some(false),
-            Err(error) => matches!(error, DockerResponseServerError { status_code: 404, .. }),
-        }
+        self.cluster.has_exited(&self.session.id).await
     }
 
     /// Cancel safe.

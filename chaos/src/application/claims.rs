@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use balsa_api::builtin_storage::{CHAOS_DISK, NODE_LOCAL};
+use balsa_rest::drain::full_name;
 use k8s_openapi::api::core::v1::{PersistentVolume, Pod, Volume};
 
-use super::replicas::full_name;
 use super::storage::Storage;
 use crate::cluster::{Cluster, short_name};
 use crate::experiment::Experiment;

@@ -136,7 +136,7 @@ impl Command<'_> {
         // These are the engine's codes and those of signals. It reports a container's end after that of its commands.
         if code >= Some(126) {
             sleep(5 * POLL).await;
-            ensure!(!self.tracker.has_ended(&container.container).await, "its container in {} has ended", container.name);
+            ensure!(!cluster.has_exited(&container.container).await, "its container in {} has ended", container.name);
         }
         let failure = match code {
             Some(0) => None,

@@ -5,10 +5,11 @@ use std::ops::Range;
 
 use balsa_api::pod::is_terminal;
 use balsa_checks::record::Micros;
+use balsa_rest::drain::full_name;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::recovery::WITHIN;
-use super::replicas::{full_name, time_to_recover};
+use super::replicas::time_to_recover;
 
 #[derive(Default)]
 pub struct Deletions {

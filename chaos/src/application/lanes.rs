@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 use balsa_api::pod::{is_ready, is_terminal};
 use balsa_checks::record::Micros;
+use balsa_rest::drain::full_name;
 use k8s_openapi::api::core::v1::Pod;
 use serde::Serialize;
 
-use super::replicas::{containers, full_name, last_exit};
+use super::replicas::{containers, last_exit};
 
 /// How much of the end of a container's log is kept.
 const MAX_LOG: usize = 256 << 10;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use balsa_api::pod::{condition, is_ready};
 use balsa_checks::record::{Micros, SECOND};
+use balsa_rest::drain::full_name;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -15,11 +16,6 @@ const KILLED: i32 = 137;
 const LONGEST_START: Micros = 300 * SECOND;
 /// A container that ran for longer is not taken to be in a crash loop.
 const LONGEST_LOOP: Micros = 120 * SECOND;
-
-/// `namespace/name`
-pub fn full_name(pod: &Pod) -> String {
-    format!("{}/{}", pod.metadata.namespace.as_deref().unwrap_or_default(), pod.metadata.name.as_deref().unwrap_or_default())
-}
 
 /// Ready, and not terminating.
 pub fn is_serving(pod: &Pod) -> bool {

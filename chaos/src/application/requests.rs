@@ -12,6 +12,7 @@ use balsa_api::pod::is_terminal;
 use balsa_checks::application::availability::{self, Limits, Sample};
 use balsa_checks::record::{Micros, SECOND};
 use balsa_checks::{Checked, Problem, counted};
+use balsa_rest::drain::full_name;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -20,7 +21,7 @@ use tokio::time::sleep;
 
 use super::advice::{self, Route};
 use super::recovery::{Judgement, Recovery, Trouble, counting};
-use super::replicas::{Replicas, full_name, is_serving, time_to_recover};
+use super::replicas::{Replicas, is_serving, time_to_recover};
 use super::tracker::Tracker;
 use super::workloads::{self, Workload};
 use super::{AFTERMATH, Context, Monitor, Observed, POLL, STEADY, unobserved};

@@ -9,6 +9,7 @@ use balsa_api::pod::{controller_of, is_terminal};
 use balsa_checks::Problem;
 use balsa_checks::application::availability::Sample;
 use balsa_checks::record::{Micros, SECOND};
+use balsa_rest::drain::full_name;
 use bollard::query_parameters::LogsOptionsBuilder;
 use futures::StreamExt as _;
 use futures::channel::mpsc;
@@ -19,7 +20,7 @@ use super::deletions::Deletions;
 use super::lanes::{self, Lane, Log};
 use super::load::Load;
 use super::recovery::{Judgement, Moment, Recovered, Recovery, without_new_errors};
-use super::replicas::{containers, full_name, is_serving, last_exit, time_to_recover, waiting_reason};
+use super::replicas::{containers, is_serving, last_exit, time_to_recover, waiting_reason};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::experiment::Experiment;
@@ -189,16 +190,8 @@ impl<'a> Tracker<'a> {
                 return append(format!("(not read beyond {} MiB)\n", MAX_STREAMED >> 20).as_bytes());
             }
         }
-        if self.has_ended(&id).await {
+        if self.cluster.has_exited(&id).await {
             self.ended.borrow_mut().insert(id.clone());
-        }
-    }
-
-    /// Asks the engine about a container.
-    pub async fn has_ended(&self, id: &str) -> bool {
-        match self.cluster.docker.inspect_container(id, None).await {
-            Ok(found) => found.state.and_then(|state| state.running) == Some(false),
-            Err(error) => matches!(error, bollard::errors::Error::DockerResponseServerError { status_code: 404, .. }),
         }
     }
 

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 
 use balsa_checks::application::{History, rate};
 use balsa_checks::record::{Micros, SECOND};
+use balsa_rest::drain::full_name;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::application::recovery::{AFTER_FAILURES, Recovery, Trouble};
-use crate::application::replicas::{Replicas, full_name, is_serving};
+use crate::application::replicas::{Replicas, is_serving};
 
 /// A busy machine causes timeouts, but no errors that come sooner than this.
 const QUICK: Micros = SECOND / 2;

@@ -18,10 +18,10 @@ use balsa_checks::application::availability::Limits;
 use balsa_checks::application::{Ending, History, Rules, figures, rate, recovery, worst};
 use balsa_checks::record::{Micros, SECOND};
 use balsa_checks::{Checked, Problem, counted, seconds};
+use balsa_rest::drain::full_name;
 
 use super::load::too_busy;
 use super::recovery::{Judgement, MAX_STRETCH, Recovered, Recovery, WITHIN};
-use super::replicas::full_name;
 use super::tracker::Tracker;
 use super::{AFTERMATH, Context, Monitor, Observed, POLL, Trace, exposure};
 use crate::clock::Clock;
