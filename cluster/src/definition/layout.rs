@@ -458,32 +458,27 @@ pub(crate) mod testing {
     use clap::Parser;
 
     #[derive(Parser)]
-    struct Line {
+    pub struct Line {
         #[command(flatten)]
         settings: Settings,
     }
 
+    pub fn settings(words: &[&str]) -> Settings {
+        Line::parse_from([&["x"], words].concat()).settings
+    }
+
     /// What these flags ask for.
     pub fn layout(words: &[&str]) -> Layout {
-        Layout::new(Line::parse_from([&["x"], words].concat()).settings)
+        Layout::new(settings(words))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
+    use clap::Parser as _;
 
+    use super::testing::{Line, layout, settings};
     use super::*;
-
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        settings: Settings,
-    }
-
-    fn layout(words: &[&str]) -> Layout {
-        Layout::new(Line::parse_from([&["x"], words].concat()).settings)
-    }
 
     #[test]
     fn default_ports_are_those_that_etcd_users_know() {
@@ -532,7 +527,7 @@ mod tests {
     #[test]
     fn every_choice_can_be_taken_back() {
         let chosen = layout(&["--no-ingress", "--node-memory", "1Gi", "--cni-conf", "/c", "--otlp-endpoint", "http://h:1"]);
-        let undo = Line::parse_from(["x", "--no-ingress=false", "--node-memory=", "--cni-conf=", "--otlp-endpoint="]).settings;
+        let undo = settings(&["--no-ingress=false", "--node-memory=", "--cni-conf=", "--otlp-endpoint="]);
         assert_eq!(Layout::new(Settings::default().or(chosen.settings())), chosen);
         assert_eq!(Layout::new(undo.or(chosen.settings())), Layout::default());
     }

@@ -249,16 +249,9 @@ pub fn check_nodes(nodes: &[Node], machine: &Machine, resumes: bool) -> Result<(
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
+    use crate::definition::layout::testing::settings;
     use crate::disk::folder::{Content, Saved};
-
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        settings: Settings,
-    }
 
     fn planned(existing: Option<&Layout>, flags: &str) -> Result<Layout> {
         let saved = |layout: &Layout| {
@@ -267,7 +260,7 @@ mod tests {
         };
         let facts =
             Facts { name: "balsa".into(), in_volume: true, content: existing.map(saved).unwrap_or_default(), ..Facts::default() };
-        up(&facts, &Line::parse_from(["up"].into_iter().chain(flags.split_whitespace())).settings, "Lab_1.example.org", &|_| true)
+        up(&facts, &settings(&Vec::from_iter(flags.split_whitespace())), "Lab_1.example.org", &|_| true)
     }
 
     #[test]
