@@ -130,7 +130,7 @@ impl Client {
 
     /// Reads one object, linearizably. `ns` is empty for cluster-scoped kinds.
     pub async fn get<K: Object>(&self, ns: &str, name: &str) -> Result<K> {
-        self.get_as(&resource_of::<K>(), ns, name, "").await
+        self.get_subresource(&resource_of::<K>(), ns, name, "").await
     }
 
     /// Reads one object from the apiserver's cache, which may be behind the store.
@@ -146,7 +146,7 @@ impl Client {
         name: &str,
         subresource: &str,
     ) -> Result<K> {
-        self.get_as(resource, ns, name, subresource).await
+        self.get_at(resource, ns, (name, subresource), "").await
     }
 
     /// Lists objects; an empty `ns` means all namespaces.
@@ -156,7 +156,7 @@ impl Client {
 
     /// Creates an object. Not repeated once it may have been sent.
     pub async fn create<K: Object>(&self, ns: &str, object: &K, cause: &Cause) -> Result<K> {
-        self.create_as(&resource_of::<K>(), ns, ("", ""), encode(object)?, cause).await
+        decode_object(&self.send_create(&resource_of::<K>(), ns, ("", ""), encode(object)?, cause).await?)
     }
 
     /// Asks whether someone else may do something.
@@ -190,7 +190,7 @@ impl Client {
         patch: Patch,
         cause: &Cause,
     ) -> Result<K> {
-        self.patch_as(&resource_of::<K>(), ns, name, subresource, &patch, cause).await
+        decode_object(&self.send_patch(&resource_of::<K>(), (ns, name), subresource, &patch, cause).await?)
     }
 
     /// Patches an object's status, and returns only its revision.
@@ -278,16 +278,6 @@ impl Client {
         watch::open(self, &resource_of::<K>(), ns, &params, decode_object).await
     }
 
-    pub(crate) async fn get_as<K: Decode>(
-        &self,
-        resource: &GroupVersionResource,
-        ns: &str,
-        name: &str,
-        subresource: &str,
-    ) -> Result<K> {
-        self.get_at(resource, ns, (name, subresource), "").await
-    }
-
     async fn get_at<K: Decode>(
         &self,
         resource: &GroupVersionResource,
@@ -327,19 +317,8 @@ impl Client {
         Ok(ListOf { items, revision: answer.revision, continue_token: answer.continue_token })
     }
 
-    /// `parent` is (name, subresource), both empty for a plain create.
-    pub(crate) async fn create_as<K: Decode>(
-        &self,
-        resource: &GroupVersionResource,
-        ns: &str,
-        parent: (&str, &str),
-        body: bytes::Bytes,
-        cause: &Cause,
-    ) -> Result<K> {
-        decode_object(&self.send_create(resource, ns, parent, body, cause).await?)
-    }
-
-    async fn send_create(
+    /// `name` and `subresource` are empty for a plain create.
+    pub(crate) async fn send_create(
         &self,
         resource: &GroupVersionResource,
         ns: &str,
@@ -393,20 +372,7 @@ impl Client {
         decode_object(&answer?)
     }
 
-    #[expect(clippy::too_many_arguments, reason = "the parts of a URL, the patch and the cause")]
-    pub(crate) async fn patch_as<K: Decode>(
-        &self,
-        resource: &GroupVersionResource,
-        ns: &str,
-        name: &str,
-        subresource: &str,
-        patch: &Patch,
-        cause: &Cause,
-    ) -> Result<K> {
-        decode_object(&self.send_patch(resource, (ns, name), subresource, patch, cause).await?)
-    }
-
-    async fn send_patch(
+    pub(crate) async fn send_patch(
         &self,
         resource: &GroupVersionResource,
         (ns, name): (&str, &str),

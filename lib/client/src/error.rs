@@ -72,6 +72,21 @@ impl Error {
     }
 }
 
+/// For calls about an object that need not exist.
+pub trait Optional<T> {
+    /// `None` in place of the error "not found".
+    fn optional(self) -> Result<Option<T>>;
+}
+
+impl<T> Optional<T> for Result<T> {
+    fn optional(self) -> Result<Option<T>> {
+        match self {
+            Err(error) if error.is_not_found() => Ok(None),
+            other => other.map(Some),
+        }
+    }
+}
+
 impl From<ApiError> for Error {
     fn from(error: ApiError) -> Self {
         Self::Api(error)

@@ -34,7 +34,7 @@ pub use balsa_api::status::ApiError;
 pub use balsa_proto::api::Claim;
 
 pub use crate::client::{Client, ClientConfig};
-pub use crate::error::{Error, Result};
+pub use crate::error::{Error, Optional, Result};
 pub use crate::events::object_reference;
 pub use crate::object::{
     Cause, Decode, DeleteOptions, Deleted, DynamicObject, Identity, ListOf, ListParams, Object, Patch, WatchEvent, WatchParams,

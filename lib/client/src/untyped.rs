@@ -5,12 +5,12 @@ use serde_json::Value;
 
 use crate::client::Client;
 use crate::error::Result;
-use crate::object::{Cause, DeleteOptions, Deleted, DynamicObject, ListOf, ListParams, Patch, encode};
+use crate::object::{Cause, DeleteOptions, Deleted, DynamicObject, ListOf, ListParams, Patch, decode_object, encode};
 
 impl Client {
     /// [`Client::get`] for any resource.
     pub async fn get_raw(&self, resource: &GroupVersionResource, ns: &str, name: &str) -> Result<Value> {
-        Ok(self.get_as::<DynamicObject>(resource, ns, name, "").await?.value)
+        Ok(self.get_subresource::<DynamicObject>(resource, ns, name, "").await?.value)
     }
 
     /// [`Client::list`] for any resource.
@@ -22,7 +22,8 @@ impl Client {
 
     /// [`Client::create`] for any resource.
     pub async fn create_raw(&self, resource: &GroupVersionResource, ns: &str, object: &Value, cause: &Cause) -> Result<Value> {
-        Ok(self.create_as::<DynamicObject>(resource, ns, ("", ""), encode(object)?, cause).await?.value)
+        let created = self.send_create(resource, ns, ("", ""), encode(object)?, cause).await?;
+        Ok(decode_object::<DynamicObject>(&created)?.value)
     }
 
     /// [`Client::update`] for any resource; `subresource` may be empty, `status`, `finalize`, ….
@@ -49,7 +50,8 @@ impl Client {
         patch: Patch,
         cause: &Cause,
     ) -> Result<Value> {
-        Ok(self.patch_as::<DynamicObject>(resource, ns, name, subresource, &patch, cause).await?.value)
+        let patched = self.send_patch(resource, (ns, name), subresource, &patch, cause).await?;
+        Ok(decode_object::<DynamicObject>(&patched)?.value)
     }
 
     /// [`Client::delete`] for any resource.

@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::health::LeaderHealth;
 use self::rules::{Action, Election, Record};
 use crate::client::Client;
-use crate::error::{Error, Result};
+use crate::error::{Error, Optional as _, Result};
 use crate::object::{Cause, WatchEvent, WatchParams, revision_of};
 use crate::term::Term;
 use crate::watch::WatchStream;
@@ -243,11 +243,7 @@ impl Candidate {
     async fn attempt(&mut self) -> Result<Option<Instant>> {
         let lease = match self.newest.take() {
             Some(lease) => Some(lease),
-            None => match self.client.get_cached::<Lease>(&self.config.namespace, &self.config.name).await {
-                Ok(lease) => Some(lease),
-                Err(error) if error.is_not_found() => None,
-                Err(error) => return Err(error),
-            },
+            None => self.client.get_cached::<Lease>(&self.config.namespace, &self.config.name).await.optional()?,
         };
         let record = lease.as_ref().map(|lease| (record_of(lease), revision_of(&lease.metadata)));
         match self.election.decide(record, balsa_process::clock::now(), Instant::now().into_std()) {
