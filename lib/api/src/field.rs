@@ -123,3 +123,9 @@ impl fmt::Display for FieldError {
         write!(f, "{}: {}", self.field, self.message)
     }
 }
+
+/// Findings as the API prints them.
+#[cfg(test)]
+pub(crate) fn texts(findings: &[FieldError]) -> Vec<String> {
+    findings.iter().map(ToString::to_string).collect()
+}

@@ -6,13 +6,10 @@ use super::jsonpath::JsonPath;
 use super::registry::preferred;
 use super::schema::{Schema, pattern};
 use super::{check, defaulting, format, lists, prune, status, structural};
+use crate::field::texts;
 
 fn compiled(schema: Value) -> Schema {
     Schema::compile(&schema).expect("schema")
-}
-
-fn shown(findings: &[crate::field::FieldError]) -> Vec<String> {
-    findings.iter().map(ToString::to_string).collect()
 }
 
 #[test]
@@ -44,7 +41,7 @@ fn values_against_rules() {
         (json!({"type": "integer", "not": {"enum": [3]}}), json!(3), vec!["<nil>: Invalid value: \"\": \"x\" must not validate the schema (not)"]),
     ];
     for (schema, value, expected) in cases {
-        assert_eq!(shown(&check::validate("x", &compiled(schema.clone()), &value, None)), expected, "{schema} {value}");
+        assert_eq!(texts(&check::validate("x", &compiled(schema.clone()), &value, None)), expected, "{schema} {value}");
     }
 }
 
@@ -97,7 +94,7 @@ fn defaults_and_nulls() {
 fn sets_and_maps() {
     let schema = compiled(json!({"type": "array", "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["a", "b"], "items": {"type": "object"}}));
     let value = json!([{"a": 1, "b": 2}, {"a": 1}, {"a": 1, "b": 2, "c": 3}, {"a": 1, "b": 2}]);
-    assert_eq!(shown(&lists::validate("l", &schema, &value)), ["l[2]: Duplicate value: {\"a\":1,\"b\":2}"]);
+    assert_eq!(texts(&lists::validate("l", &schema, &value)), ["l[2]: Duplicate value: {\"a\":1,\"b\":2}"]);
 }
 
 #[test]
@@ -113,12 +110,12 @@ fn structural_schemas() {
             "must be false if x-kubernetes-int-or-string is true"),
     ];
     for (schema, expected) in cases {
-        let findings = shown(&structural::violations("s", &schema));
+        let findings = texts(&structural::violations("s", &schema));
         assert!(findings.iter().any(|finding| finding.contains(expected)), "{schema}: {findings:?}");
     }
     let fine = json!({"type": "object", "properties": {"a": {"x-kubernetes-int-or-string": true, "anyOf": [{"type": "integer"}, {"type": "string"}]},
         "metadata": {"type": "object", "properties": {"name": {"type": "string", "maxLength": 3}}}}});
-    assert_eq!(shown(&structural::violations("s", &fine)), Vec::<String>::new());
+    assert_eq!(texts(&structural::violations("s", &fine)), Vec::<String>::new());
     for (schema, expected) in [
         (json!({"type": "object", "properties": {"a": {"type": "array", "uniqueItems": true, "items": {"type": "string"}}}}), "uniqueItems cannot be set to true"),
         (json!({"type": "object", "properties": {"a": {"type": "object", "properties": {"b": {"type": "string"}}, "additionalProperties": {"type": "string"}}}}), "mutual exclusive"),
@@ -126,7 +123,7 @@ fn structural_schemas() {
         (json!({"type": "object", "properties": {"a": {"type": "object", "default": {"x": 1}}}}), "must not have unknown fields"),
         (json!({"type": "object", "properties": {"a": {"type": "array", "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["k"], "items": {"type": "object", "properties": {"k": {"type": "string"}}}}}}), "so it must have a default or be a required property"),
     ] {
-        let findings = shown(&structural::validate("s", &schema, false));
+        let findings = texts(&structural::validate("s", &schema, false));
         assert!(findings.iter().any(|finding| finding.contains(expected)), "{schema}: {findings:?}");
     }
 }
@@ -211,7 +208,7 @@ fn rules_in_cel() {
     let mut schema = compiled(written.clone());
     schema.embedded = true;
     let (rules, wrong) = super::rules::compile("s", &schema, &written);
-    assert_eq!(shown(&wrong), Vec::<String>::new());
+    assert_eq!(texts(&wrong), Vec::<String>::new());
     let object = |spec: Value| json!({"apiVersion": "v", "kind": "K", "metadata": {"name": "a"}, "spec": spec});
     let old = object(json!({"min": 1, "max": 2, "fixed": "x", "ports": [{"name": "a", "number": 5}, {"name": "b", "number": 1}]}));
     let cases = [
@@ -226,7 +223,7 @@ fn rules_in_cel() {
         (object(json!({"min": 1, "max": 2, "x-dash": "long"})), None, vec!["spec.x-dash: Invalid value: \"long\": failed rule: self.size() < 3"]),
     ];
     for (new, old, expected) in cases {
-        assert_eq!(shown(&rules.evaluate(&schema, &new, old, &[])), expected, "{new}");
+        assert_eq!(texts(&rules.evaluate(&schema, &new, old, &[])), expected, "{new}");
     }
     for (rule, expected) in [
         (json!({"rule": "self.nope == 1"}), "undefined field 'nope'"),
@@ -237,18 +234,18 @@ fn rules_in_cel() {
     ] {
         let mut bad = written.clone();
         bad["properties"]["spec"]["x-kubernetes-validations"] = json!([rule]);
-        let findings = shown(&super::rules::validate("s", &bad));
+        let findings = texts(&super::rules::validate("s", &bad));
         assert!(findings.len() == 1 && findings[0].contains(expected), "{expected}: {findings:?}");
     }
     let set = json!({"type": "object", "properties": {"l": {"type": "array", "items": {"type": "string", "x-kubernetes-validations": [{"rule": "self == oldSelf"}]}}}});
-    assert!(shown(&super::rules::validate("s", &set))[0].contains("oldSelf cannot be used on the uncorrelatable portion of the schema within s.properties[l]"));
+    assert!(texts(&super::rules::validate("s", &set))[0].contains("oldSelf cannot be used on the uncorrelatable portion of the schema within s.properties[l]"));
     // A rule that never ends is ended.
     let endless = json!({"type": "object", "properties": {"l": {"type": "array", "items": {"type": "integer"},
         "x-kubernetes-validations": [{"rule": "self.all(a, self.all(b, self.all(c, self.all(d, a + b + c + d >= 0))))"}]}}});
     let schema = compiled(endless.clone());
     let (rules, _) = super::rules::compile("s", &schema, &endless);
     let many: Vec<u32> = (0..200).collect();
-    let findings = shown(&rules.evaluate(&schema, &json!({"l": many}), None, &[]));
+    let findings = texts(&rules.evaluate(&schema, &json!({"l": many}), None, &[]));
     assert!(findings.len() == 1 && findings[0].contains("call cost exceeds limit"), "{findings:?}");
 }
 

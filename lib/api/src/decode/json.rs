@@ -6,7 +6,7 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
-use super::{Decoded, MAX_DEPTH, Trace};
+use super::{Decoded, Trace, deeper, read_list};
 
 pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, String> {
     let trace = RefCell::new(Trace::default());
@@ -26,15 +26,6 @@ fn problem(error: &serde_json::Error) -> String {
 struct Seed<'a> {
     trace: &'a RefCell<Trace>,
     depth: usize,
-}
-
-impl Seed<'_> {
-    fn deeper<E: serde::de::Error>(self) -> Result<Self, E> {
-        if self.depth >= MAX_DEPTH {
-            return Err(E::custom("exceeded max depth"));
-        }
-        Ok(Self { depth: self.depth + 1, ..self })
-    }
 }
 
 impl<'de> DeserializeSeed<'de> for Seed<'_> {
@@ -75,22 +66,12 @@ impl<'de> Visitor<'de> for Seed<'_> {
         Ok(Value::Null)
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
-        let seed = self.deeper()?;
-        let mut items = Vec::new();
-        loop {
-            self.trace.borrow_mut().enter_item(items.len());
-            let item = access.next_element_seed(seed)?;
-            self.trace.borrow_mut().leave();
-            match item {
-                Some(item) => items.push(item),
-                None => return Ok(Value::Array(items)),
-            }
-        }
+    fn visit_seq<A: SeqAccess<'de>>(self, access: A) -> Result<Value, A::Error> {
+        read_list(self.trace, Self { depth: deeper(self.depth)?, ..self }, access)
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
-        let seed = self.deeper()?;
+        let seed = Self { depth: deeper(self.depth)?, ..self };
         let mut map = Map::new();
         while let Some(key) = access.next_key::<String>()? {
             // serde_json hands over numbers of arbitrary size as maps of this name only with a feature we do not use.

@@ -15,9 +15,11 @@ pub use balsa_yaml::check as check_yaml;
 pub use yaml::text_of;
 pub use yaml_writer::to_yaml;
 
+use std::cell::RefCell;
 use std::fmt::Write as _;
 use std::ops::Range;
 
+use serde::de::{DeserializeSeed, SeqAccess};
 use serde_json::Value;
 
 use crate::status::ApiError;
@@ -147,6 +149,29 @@ pub fn settle(kind: &str, version: &str, complaints: Vec<String>, mode: FieldVal
 /// `Pod in version "v1" cannot be handled as a Pod: PROBLEM`
 pub fn cannot_be_handled(kind: &str, version: &str, problem: &str) -> ApiError {
     ApiError::bad_request(format!("{kind} in version {version:?} cannot be handled as a {kind}: {problem}"))
+}
+
+/// The depth inside a list or map that begins at `depth`.
+fn deeper<E: serde::de::Error>(depth: usize) -> Result<usize, E> {
+    if depth >= MAX_DEPTH { Err(E::custom("exceeded max depth")) } else { Ok(depth + 1) }
+}
+
+/// Reads each item of a list with `seed`.
+fn read_list<'de, A: SeqAccess<'de>>(
+    trace: &RefCell<Trace>,
+    seed: impl DeserializeSeed<'de, Value = Value> + Copy,
+    mut access: A,
+) -> Result<Value, A::Error> {
+    let mut items = Vec::new();
+    loop {
+        trace.borrow_mut().enter_item(items.len());
+        let item = access.next_element_seed(seed)?;
+        trace.borrow_mut().leave();
+        match item {
+            Some(item) => items.push(item),
+            None => return Ok(Value::Array(items)),
+        }
+    }
 }
 
 /// Collects what a reader sees on its way through a document.

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::de::{DeserializeSeed, EnumAccess, MapAccess, SeqAccess, VariantAccess as _, Visitor};
 use serde_json::{Map, Number, Value};
 
-use super::{Decoded, MAX_DEPTH, Trace};
+use super::{Decoded, Trace, deeper, read_list};
 
 /// The tag of base64 text, and its replacement while the library parses, which reports local tags only.
 const BINARY: (&str, &str) = ("!!binary", "!yaml-1-1-binary");
@@ -99,13 +99,6 @@ fn plain(text: &str) -> Option<Value> {
 }
 
 impl Seed<'_> {
-    fn deeper<E: serde::de::Error>(self) -> Result<Self, E> {
-        if self.depth >= MAX_DEPTH {
-            return Err(E::custom("exceeded max depth"));
-        }
-        Ok(Self { depth: self.depth + 1, ..self })
-    }
-
     /// Whether text that the library lent us stands unquoted in the input.
     fn is_plain(&self, text: &str) -> bool {
         let start = (text.as_ptr() as usize).checked_sub(self.input.as_ptr() as usize);
@@ -169,22 +162,12 @@ impl<'de> Visitor<'de> for Seed<'_> {
         Ok(Value::Null)
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
-        let seed = self.deeper()?;
-        let mut items = Vec::new();
-        loop {
-            self.trace.borrow_mut().enter_item(items.len());
-            let item = access.next_element_seed(seed)?;
-            self.trace.borrow_mut().leave();
-            match item {
-                Some(item) => items.push(item),
-                None => return Ok(Value::Array(items)),
-            }
-        }
+    fn visit_seq<A: SeqAccess<'de>>(self, access: A) -> Result<Value, A::Error> {
+        read_list(self.trace, Self { depth: deeper(self.depth)?, ..self }, access)
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
-        let seed = self.deeper()?;
+        let seed = Self { depth: deeper(self.depth)?, ..self };
         let mut map = Map::new();
         let mut merged = Map::new();
         while let Some(key) = access.next_key_seed(seed)? {

@@ -130,11 +130,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::field::texts;
     use crate::kind::Kind as _;
-
-    fn texts(findings: &[FieldError]) -> Vec<String> {
-        findings.iter().map(ToString::to_string).collect()
-    }
 
     fn address(name: &str, parent: Value) -> Value {
         json!({"metadata": {"name": name}, "spec": {"parentRef": parent}})

@@ -300,14 +300,11 @@ fn certificates(base64: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::field::texts;
     use crate::kind::Kind as _;
 
     /// A request for CN=web,O=system:masters with an EC key, made by OpenSSL.
     const REQUEST: &str = include_str!("certificates/request.pem");
-
-    fn texts(findings: &[FieldError]) -> Vec<String> {
-        findings.iter().map(ToString::to_string).collect()
-    }
 
     fn request() -> Value {
         json!({"metadata": {"name": "R.1:x"}, "spec": {"request": STANDARD.encode(REQUEST), "signerName": "example.com/a",

@@ -12,7 +12,7 @@ use crate::field::FieldError;
 use crate::kind::Part;
 use crate::quantity::Quantity;
 use crate::validate::text::{qualified_name_problems, subdomain_problems};
-use crate::validate::{each, label_selector, needed, not_negative, one_of, unchanged};
+use crate::validate::{each, fixed, label_selector, needed, not_negative, one_of, unchanged};
 
 type Findings = Vec<FieldError>;
 
@@ -176,13 +176,7 @@ pub static CSI_STORAGE_CAPACITY: Definition = Definition {
         }
         findings
     },
-    validate_update: |new, old, _| {
-        let mut findings = Vec::new();
-        for field in ["nodeTopology", "storageClassName"] {
-            unchanged(&mut findings, &At::root(new).get(field), &At::root(old).get(field));
-        }
-        findings
-    },
+    validate_update: |new, old, _| fixed(new, old, &["nodeTopology", "storageClassName"]),
     ..PLAIN
 };
 
@@ -365,11 +359,8 @@ fn attachment_status(status: &At<'_>) -> Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::field::texts;
     use crate::kind::Kind as _;
-
-    fn texts(findings: &[FieldError]) -> Vec<String> {
-        findings.iter().map(ToString::to_string).collect()
-    }
 
     fn named(spec: Value) -> Value {
         json!({"metadata": {"name": "x"}, "spec": spec})

@@ -10,7 +10,7 @@ use crate::cursor::{At, find, set_default, text};
 use crate::field::FieldError;
 use crate::kind::Part;
 use crate::validate::text::label_problems;
-use crate::validate::{conditions, each, label_selector, labels, needed, not_negative, one_of, unchanged, unique};
+use crate::validate::{conditions, each, fixed, label_selector, labels, needed, not_negative, one_of, unchanged, unique};
 
 /// PodDisruptionBudget.
 pub static POD_DISRUPTION_BUDGET: Definition = Definition {
@@ -151,11 +151,7 @@ pub static RUNTIME_CLASS: Definition = Definition {
         unique(&mut findings, &tolerations, |one| ["key", "operator", "value", "effect"].map(|field| one.get(field).str().to_owned()));
         findings
     },
-    validate_update: |new, old, _| {
-        let mut findings = Vec::new();
-        unchanged(&mut findings, &At::root(new).get("handler"), &At::root(old).get("handler"));
-        findings
-    },
+    validate_update: |new, old, _| fixed(new, old, &["handler"]),
     warnings: |object, _| {
         let selector = At::root(object).at("scheduling.nodeSelector");
         let keys = selector.entries().filter_map(|(key, _)| pod::warnings::old_label(key));

@@ -175,3 +175,20 @@ fn cells(object: &Value, now: k8s_openapi::jiff::Timestamp) -> Vec<Value> {
         of("ServiceAccount"),
     ]
 }
+
+/// Whether a list of a rule has `wanted`, or `*`.
+pub fn has(list: &[String], wanted: &str) -> bool {
+    list.iter().any(|own| own == "*" || own == wanted)
+}
+
+/// Whether the `resources` of a rule include a resource, or its `subresource` where that is not empty.
+pub fn has_resource(resources: &[String], resource: &str, subresource: &str) -> bool {
+    let is_asked = |own: &str| {
+        if subresource.is_empty() {
+            return own == resource;
+        }
+        let parent = own.strip_suffix(subresource).and_then(|rest| rest.strip_suffix('/'));
+        parent.is_some_and(|parent| parent == "*" || parent == resource)
+    };
+    resources.iter().any(|own| own == "*" || is_asked(own))
+}

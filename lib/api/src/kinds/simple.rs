@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::definition::{Definition, NAME, PLAIN, column, names};
 use super::{pod, show};
 use crate::cursor::{At, find, make_object};
-use crate::validate::{not_negative, unchanged};
+use crate::validate::{fixed, not_negative};
 
 static POD_TEMPLATE: Definition = Definition {
     names: names!("", "v1", "PodTemplate", "podtemplates", "podtemplate", [], []),
@@ -48,11 +48,7 @@ static CONTROLLER_REVISION: Definition = Definition {
             _ => vec![data.required("data must be a valid JSON object")],
         }
     },
-    validate_update: |new, old, _| {
-        let mut findings = Vec::new();
-        unchanged(&mut findings, &At::root(new).get("data"), &At::root(old).get("data"));
-        findings
-    },
+    validate_update: |new, old, _| fixed(new, old, &["data"]),
     columns: &[NAME, column("Controller"), column("Revision"), column("Age")],
     cells: |object, now| {
         let metadata = serde::Deserialize::deserialize(&object["metadata"]).unwrap_or_default();

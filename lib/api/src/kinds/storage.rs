@@ -431,6 +431,7 @@ fn class(findings: &mut Findings, at: &At<'_>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::field::texts;
     use crate::kind::Kind as _;
 
     fn of(source: Value, affinity: Value) -> Value {
@@ -442,10 +443,6 @@ mod tests {
             spec["nodeAffinity"] = json!({"required": {"nodeSelectorTerms": [term]}});
         }
         json!({"metadata": {"name": "v"}, "spec": spec})
-    }
-
-    fn texts(findings: &[FieldError]) -> Vec<String> {
-        findings.iter().map(ToString::to_string).collect()
     }
 
     #[test]

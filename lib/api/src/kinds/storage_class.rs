@@ -9,7 +9,7 @@ use super::{csi, pod, show};
 use crate::cursor::{At, find, set_default, text};
 use crate::field::FieldError;
 use crate::validate::text::qualified_name_problems;
-use crate::validate::{each, needed, one_of, unchanged};
+use crate::validate::{each, fixed, needed, one_of};
 
 /// StorageClass.
 pub static STORAGE_CLASS: Definition = Definition {
@@ -38,13 +38,7 @@ pub static STORAGE_CLASS: Definition = Definition {
         let keys = terms.items().flat_map(|term| term.get("matchLabelExpressions").items()).map(|one| one.get("key"));
         keys.filter_map(|key| Some(format!("{}: {}", key.path, pod::warnings::old_label(key.str())?))).collect()
     },
-    validate_update: |new, old, _| {
-        let mut findings = Vec::new();
-        for field in ["parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"] {
-            unchanged(&mut findings, &At::root(new).get(field), &At::root(old).get(field));
-        }
-        findings
-    },
+    validate_update: |new, old, _| fixed(new, old, &["parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"]),
     columns: &[
         NAME,
         column("Provisioner"),

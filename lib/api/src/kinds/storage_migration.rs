@@ -8,7 +8,7 @@ use crate::cursor::{At, list, text};
 use crate::field::FieldError;
 use crate::kind::Part;
 use crate::validate::text::{dns1035_problems, subdomain_problems};
-use crate::validate::{IMMUTABLE, conditions, unchanged};
+use crate::validate::{IMMUTABLE, conditions, fixed};
 
 /// The kind.
 pub static STORAGE_VERSION_MIGRATION: Definition = Definition {
@@ -29,9 +29,7 @@ pub static STORAGE_VERSION_MIGRATION: Definition = Definition {
         if part == Part::Status {
             return status(new, old);
         }
-        let mut findings = Vec::new();
-        unchanged(&mut findings, &At::root(new).get("spec"), &At::root(old).get("spec"));
-        findings
+        fixed(new, old, &["spec"])
     },
     columns: &[column("Name"), column("Resource"), column("Status")],
     cells: |object, _| {

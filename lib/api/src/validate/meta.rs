@@ -176,19 +176,16 @@ pub fn validate_update(new: &Value, old: &Value) -> Vec<FieldError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::field::texts;
     use serde_json::json;
-
-    fn shown(findings: &[FieldError]) -> Vec<String> {
-        findings.iter().map(ToString::to_string).collect()
-    }
 
     #[test]
     fn new_metadata() {
         let fine = json!({"metadata": {"name": "a", "namespace": "n", "labels": {"a": "b"}, "annotations": {"A/B": "x"}}});
-        assert_eq!(shown(&validate(&fine, true, NameRule::Subdomain)), Vec::<String>::new());
+        assert_eq!(texts(&validate(&fine, true, NameRule::Subdomain)), Vec::<String>::new());
         let missing = json!({"metadata": {}});
         assert_eq!(
-            shown(&validate(&missing, true, NameRule::Subdomain)),
+            texts(&validate(&missing, true, NameRule::Subdomain)),
             ["metadata.name: Required value: name or generateName is required", "metadata.namespace: Required value"]
         );
         let prefix = json!({"metadata": {"name": "a-x", "generateName": "a-", "namespace": "n"}});
@@ -201,7 +198,7 @@ mod tests {
         let mut new = old.clone();
         new["metadata"]["finalizers"] = json!(["a/b", "c/d"]);
         assert_eq!(
-            shown(&validate_update(&new, &old)),
+            texts(&validate_update(&new, &old)),
             ["metadata.finalizers: Forbidden: no new finalizers can be added if the object is being deleted, found new \
               finalizers []string{\"c/d\"}"]
         );

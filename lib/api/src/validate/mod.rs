@@ -4,6 +4,8 @@ pub mod meta;
 
 pub use balsa_units::text;
 
+use serde_json::Value;
+
 use crate::cursor::At;
 use crate::field::FieldError;
 
@@ -63,6 +65,15 @@ pub fn unchanged(findings: &mut Vec<FieldError>, new: &At<'_>, old: &At<'_>) {
     if new.value != old.value {
         findings.push(new.invalid(IMMUTABLE));
     }
+}
+
+/// The findings of an update in which these top-level fields must be [`unchanged`].
+pub fn fixed(new: &Value, old: &Value, fields: &[&str]) -> Vec<FieldError> {
+    let mut findings = Vec::new();
+    for field in fields {
+        unchanged(&mut findings, &At::root(new).get(field), &At::root(old).get(field));
+    }
+    findings
 }
 
 /// Labels as a map: keys and values.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use balsa_api::kinds::rbac::{self, has};
 use k8s_openapi::api::rbac::v1::{PolicyRule, Subject};
 
 use super::POD;
@@ -21,13 +22,9 @@ pub const REFUSED: Rule = rule("permission-refused", POD, "refused API requests"
 const QUIET: i64 = 90;
 const RECENT: i64 = 900;
 
-fn has(list: &[String], wanted: &str) -> bool {
-    list.iter().any(|own| own == "*" || own == wanted)
-}
-
 fn has_resource(rule: &PolicyRule, asked: &Forbidden) -> bool {
-    let of_any = asked.resource.split_once('/').map(|(_, subresource)| format!("*/{subresource}"));
-    has(list!(rule.resources), &asked.resource) || of_any.is_some_and(|any| has(list!(rule.resources), &any))
+    let (resource, subresource) = asked.resource.split_once('/').unwrap_or((&asked.resource, ""));
+    rbac::has_resource(list!(rule.resources), resource, subresource)
 }
 
 /// A binding with the role that it refers to.

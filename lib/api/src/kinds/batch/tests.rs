@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{CRON_JOB, JOB};
+use crate::field::texts;
 use crate::kind::{Kind as _, Part};
 
 /// A Job after defaulting, with these members of its spec.
@@ -18,13 +19,9 @@ fn job(spec: Value) -> Value {
     object
 }
 
-fn found(findings: &[crate::field::FieldError]) -> Vec<String> {
-    findings.iter().map(ToString::to_string).collect()
-}
-
 /// What is wrong with a Job of this spec, beyond its metadata.
 fn wrong(spec: Value) -> Vec<String> {
-    found(&(JOB.validate)(&job(spec)))
+    texts(&(JOB.validate)(&job(spec)))
 }
 
 fn indexed(more: Value) -> Value {
@@ -71,7 +68,7 @@ fn numbers_and_modes() {
     }
     let mut long = job(indexed(json!({})));
     long["metadata"]["name"] = json!("x".repeat(62));
-    let said = found(&(JOB.validate)(&long)).join("\n");
+    let said = texts(&(JOB.validate)(&long)).join("\n");
     assert!(said.contains("will not able to create pod with invalid DNS label: xxx"), "{said}");
     assert!(JOB.warnings(&json!({"metadata": {"name": "a.b"}}), None)[0].contains("a DNS label is recommended"));
 }
@@ -130,7 +127,7 @@ fn failure_and_success_policies() {
 fn changed(old: &Value, part: Part<'_>, change: impl Fn(&mut Value)) -> Vec<String> {
     let mut new = old.clone();
     change(&mut new);
-    found(&(JOB.validate_update)(&new, old, part))
+    texts(&(JOB.validate_update)(&new, old, part))
 }
 
 #[test]
@@ -211,7 +208,7 @@ fn cron_jobs() {
             own.extend(more);
         }
         CRON_JOB.default(&mut object);
-        found(&(CRON_JOB.validate)(&object))
+        texts(&(CRON_JOB.validate)(&object))
     };
     assert_eq!(wrong(json!({"timeZone": "Europe/Berlin", "schedule": "0-30/5 3 * jan-mar MON"})), Vec::<String>::new());
     let cases = [

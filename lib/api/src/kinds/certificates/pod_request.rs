@@ -19,7 +19,7 @@ use crate::kind::Part;
 use crate::kinds::definition::{Definition, NAME, PLAIN, column, names, status_of, wide};
 use crate::kinds::{show, signer};
 use crate::validate::text::subdomain_problems;
-use crate::validate::{conditions, each, needed, unchanged};
+use crate::validate::{conditions, each, fixed, needed};
 
 type Findings = Vec<FieldError>;
 
@@ -43,9 +43,7 @@ pub static POD_CERTIFICATE_REQUEST: Definition = Definition {
         if part == Part::Status {
             return status(new, old);
         }
-        let mut findings = Vec::new();
-        unchanged(&mut findings, &At::root(new).get("spec"), &At::root(old).get("spec"));
-        findings
+        fixed(new, old, &["spec"])
     },
     columns: &[
         NAME,

@@ -15,7 +15,7 @@ use super::show;
 use crate::cursor::{At, find, items_mut, list, object_mut, set_default_number, set_default_text, text};
 use crate::field::FieldError;
 use crate::kind::Part;
-use crate::validate::{at_most, meta, unchanged};
+use crate::validate::{at_most, fixed, meta, unchanged};
 
 pub use taint_rule::DEVICE_TAINT_RULE;
 
@@ -97,11 +97,7 @@ pub static RESOURCE_CLAIM_TEMPLATE: Definition = Definition {
         findings.extend(claim::spec(&spec.get("spec")));
         findings
     },
-    validate_update: |new, old, _| {
-        let mut findings = Vec::new();
-        unchanged(&mut findings, &At::root(new).get("spec"), &At::root(old).get("spec"));
-        findings
-    },
+    validate_update: |new, old, _| fixed(new, old, &["spec"]),
     columns: &[NAME, column("Age")],
     cells: |object, now| vec![show::name(object), show::age(object, now)],
     ..PLAIN

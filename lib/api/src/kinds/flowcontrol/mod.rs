@@ -109,12 +109,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::field::FieldError;
+    use crate::field::texts;
     use crate::kind::Kind as _;
-
-    fn texts(findings: &[FieldError]) -> Vec<String> {
-        findings.iter().map(ToString::to_string).collect()
-    }
 
     fn rules_of(object: &mut Value) -> &mut [Value] {
         crate::cursor::items_mut(make_object(object, "spec"), "rules")

@@ -195,10 +195,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    fn texts(findings: &[FieldError]) -> Vec<String> {
-        findings.iter().map(ToString::to_string).collect()
-    }
+    use crate::field::texts;
 
     #[test]
     fn addresses_can_be_reached() {

@@ -125,11 +125,8 @@ mod tests {
     use super::super::PERSISTENT_VOLUME_CLAIM;
     use super::*;
     use crate::cursor::set_default;
+    use crate::field::texts;
     use crate::kind::Kind as _;
-
-    fn texts(findings: &[FieldError]) -> Vec<String> {
-        findings.iter().map(ToString::to_string).collect()
-    }
 
     fn claim(spec: Value, status: Value) -> Value {
         let mut claim = json!({"metadata": {"name": "c", "namespace": "n"}, "spec": spec, "status": status});
