@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use http::{Method, Request};
-use http_body_util::BodyExt as _;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
@@ -13,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::rest::Peer;
 use crate::storage::Store as _;
+use crate::testing::read;
 use crate::tests::Server;
 
 /// One request as a test makes it.
@@ -161,9 +161,7 @@ async fn send(server: &Server, asked: &Asked) -> (u16, Bytes) {
     let uri = if asked.query.is_empty() { asked.path.clone() } else { format!("{}?{}", asked.path, asked.query) };
     let request = Request::builder().method(asked.method.clone()).uri(uri).header("content-type", asked.content_type);
     let Ok(request) = request.body(axum::body::Body::from(asked.body.clone())) else { return (400, Bytes::new()) };
-    let response = server.send(Peer::Loopback, request).await;
-    let code = response.status().as_u16();
-    (code, response.into_body().collect().await.unwrap().to_bytes())
+    read(server.send(Peer::Loopback, request).await).await
 }
 
 async fn state(server: &Server) -> BTreeMap<String, u64> {

@@ -3,8 +3,6 @@
 pub mod tcp;
 mod verify;
 
-use std::sync::Arc;
-
 use async_trait::async_trait;
 use balsa_api::status::ApiResult;
 use balsa_process::tls::TlsIdentity;
@@ -38,10 +36,14 @@ pub fn trusting(trust: &Trust, identity: Option<&TlsIdentity>) -> Result<rustls:
     let builder = rustls::ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?;
-    let builder = match trust {
-        Trust::Anybody => builder.dangerous().with_custom_certificate_verifier(balsa_process::tls::anybody()),
-        Trust::Bundle(pem) => builder.dangerous().with_custom_certificate_verifier(Arc::new(verify::Bundle::new(pem, provider)?)),
+    let verifier = match trust {
+        Trust::Anybody => balsa_process::tls::anybody(),
+        Trust::Bundle(pem) => {
+            let bundle = verify::Bundle::new(pem, provider)?;
+            balsa_process::tls::verifier(Box::new(move |leaf, between, name, now| bundle.check(leaf, between, name, now)))
+        }
     };
+    let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
     match identity {
         Some(identity) => {
             let (chain, key) = identity.credentials();

@@ -1,7 +1,5 @@
 //! Kinds with more than plain objects' rules, through the whole server: as the conformance specs use them.
 
-use std::time::Duration;
-
 use axum::body::Body;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,12 +10,8 @@ use serde_json::{Value, json};
 use crate::authn::Caller;
 use crate::rest::Peer;
 use crate::storage::Store as _;
+use crate::testing::read;
 use crate::tests::Server;
-
-async fn settled(server: &Server) {
-    let written = server.store.revision().await.unwrap();
-    assert!(server.rest.api.caches.wait_for(written, Duration::from_secs(30)).await);
-}
 
 #[tokio::test]
 async fn component_statuses_follow_the_leader_leases() {
@@ -26,7 +20,7 @@ async fn component_statuses_follow_the_leader_leases() {
         let spec = json!({"holderIdentity": "a", "leaseDurationSeconds": seconds, "renewTime": "2020-01-01T00:00:00.000000Z"});
         server.create("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases", json!({"metadata": {"name": name}, "spec": spec})).await;
     }
-    settled(&server).await;
+    server.settle().await;
     for (name, healthy) in [("scheduler", "True"), ("controller-manager", "False"), ("etcd-0", "True")] {
         let (_, one) = server.get(&format!("/api/v1/componentstatuses/{name}")).await;
         assert_eq!(one["conditions"][0]["status"], healthy, "{one}");
@@ -47,7 +41,7 @@ async fn a_certificate_is_asked_for_approved_and_given() {
     let made = server.create(REQUESTS, json!({"metadata": {"generateName": "csr-"}, "spec": spec})).await;
     assert_eq!((&made["spec"]["username"], &made["status"]), (&json!("balsa:loopback"), &json!({})));
     let one = format!("{REQUESTS}/{}", made["metadata"]["name"].as_str().unwrap());
-    settled(&server).await;
+    server.settle().await;
     let (_, list) = server.get(&format!("{REQUESTS}?fieldSelector=spec.signerName%3Dexample.com%2Fe2e")).await;
     assert_eq!(list["items"].as_array().unwrap().len(), 1);
     let condition = json!({"metadata": {"annotations": {"a": "1"}}, "status": {"conditions": [{"type": "ApprovalPatch", "status": "True", "reason": "e2e"}]}});
@@ -106,9 +100,7 @@ async fn a_claim_is_allocated_and_its_spec_stays() {
 async fn patched_by(server: &Server, user: &str, path: &str, patch: &Value) -> (u16, String) {
     let caller = Caller { user: user.to_owned(), ..Caller::default() };
     let request = Request::patch(path).header("content-type", "application/merge-patch+json").body(Body::from(patch.to_string()));
-    let response = server.send(Peer::Certified(caller), request.unwrap()).await;
-    let code = response.status().as_u16();
-    let bytes = response.into_body().collect().await.unwrap().to_bytes();
+    let (code, bytes) = read(server.send(Peer::Certified(caller), request.unwrap()).await).await;
     (code, String::from_utf8_lossy(&bytes).into_owned())
 }
 
@@ -134,7 +126,7 @@ async fn parts_of_a_claims_status_have_their_writers() {
         let about = json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role});
         server.create(BINDINGS, json!({"metadata": {"name": role}, "roleRef": about, "subjects": subjects})).await;
     }
-    settled(&server).await;
+    server.settle().await;
     let status = format!("{CLAIMS}/c/status");
     let results = json!([{"request": "r", "driver": "dra.example.com", "pool": "p", "device": "d"}]);
     let allocate = json!({"status": {"allocation": {"devices": {"results": results}}}});
@@ -176,17 +168,17 @@ async fn two_versions_of_an_autoscaler_are_one_object() {
     let spec = json!({"scaleTargetRef": {"kind": "Deployment", "name": "d", "apiVersion": "apps/v1"}, "maxReplicas": 3, "targetCPUUtilizationPercentage": 60});
     let made = server.create(old, json!({"metadata": {"name": "h"}, "spec": spec})).await;
     assert_eq!((&made["apiVersion"], &made["spec"]["targetCPUUtilizationPercentage"]), (&json!("autoscaling/v1"), &json!(60)));
-    settled(&server).await;
+    server.settle().await;
     let (code, shown) = server.get(&format!("{new}/h")).await;
     assert_eq!((code, &shown["apiVersion"]), (200, &json!("autoscaling/v2")));
     assert_eq!(shown["spec"]["metrics"][0]["resource"]["target"]["averageUtilization"], 60);
     let (code, changed) = server.patch(&format!("{new}/h"), "merge-patch+json", json!({"spec": {"maxReplicas": 7}})).await;
     assert_eq!(code, 200, "{changed}");
-    settled(&server).await;
+    server.settle().await;
     let (_, list) = server.get(old).await;
     assert_eq!((&list["items"][0]["spec"]["maxReplicas"], &list["items"][0]["apiVersion"]), (&json!(7), &json!("autoscaling/v1")));
     assert_eq!(server.delete(&format!("{old}/h"), json!({})).await.0, 200);
-    settled(&server).await;
+    server.settle().await;
     assert_eq!(server.get(&format!("{new}/h")).await.0, 404);
     let (_, group) = server.get("/apis/autoscaling").await;
     assert_eq!((&group["preferredVersion"]["version"], group["versions"].as_array().map(Vec::len)), (&json!("v2"), Some(2)));
@@ -206,14 +198,14 @@ async fn an_unhealthy_pod_goes_without_a_budget() {
         let status = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]}});
         assert_eq!(server.patch(&format!("{pods}/{name}/status"), "strategic-merge-patch+json", status).await.0, 200);
     }
-    settled(&server).await;
+    server.settle().await;
     let evict = |name: &'static str| (format!("{pods}/{name}/eviction"), json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}));
     let (path, eviction) = evict("unready");
     let (code, error) = server.post(&path, eviction.clone()).await;
     assert_eq!((code, &error["details"]["causes"][0]["reason"]), (429, &json!("DisruptionBudget")), "not counted yet: {error}");
     let counted = json!({"status": {"observedGeneration": 1, "currentHealthy": 1, "desiredHealthy": 1, "disruptionsAllowed": 0, "expectedPods": 2}});
     assert_eq!(server.patch(&format!("{budgets}/b/status"), "merge-patch+json", counted).await.0, 200);
-    settled(&server).await;
+    server.settle().await;
     assert_eq!(server.post(&path, eviction).await.0, 201, "what is guarded is not disrupted by it");
     let (path, eviction) = evict("ready");
     let (code, error) = server.post(&path, eviction).await;
@@ -229,7 +221,7 @@ async fn a_list_goes_on_after_its_history_is_gone() {
         let template = json!({"spec": {"containers": [{"name": "c", "image": "i:1"}]}});
         server.create(templates, json!({"metadata": {"name": format!("t{number}")}, "template": template})).await;
     }
-    settled(&server).await;
+    server.settle().await;
     let page = |token: &str| format!("{templates}?limit=4&continue={token}");
     let (_, first) = server.get(&page("")).await;
     assert_eq!((first["items"].as_array().unwrap().len(), &first["metadata"]["remainingItemCount"]), (4, &json!(6)));

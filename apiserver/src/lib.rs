@@ -61,6 +61,8 @@ mod operator_tests;
 #[cfg(test)]
 mod startup_tests;
 #[cfg(test)]
+mod testing;
+#[cfg(test)]
 mod tests;
 
 pub use config::Config;

@@ -20,6 +20,7 @@ use crate::rest::{Peer, Rest};
 use crate::storage::Store;
 use crate::storage::memory::MemoryStore;
 use crate::streaming::Streaming;
+use crate::testing::read;
 use crate::watch_cache::feed;
 use crate::bootstrap;
 
@@ -95,9 +96,7 @@ impl Server {
     pub(crate) async fn ask(&self, method: Method, path: &str, content_type: &str, body: String) -> (u16, Value) {
         let request =
             Request::builder().method(method).uri(path).header("content-type", content_type).body(Body::from(body)).unwrap();
-        let response = self.send(Peer::Loopback, request).await;
-        let code = response.status().as_u16();
-        let bytes = response.into_body().collect().await.unwrap().to_bytes();
+        let (code, bytes) = read(self.send(Peer::Loopback, request).await).await;
         (code, serde_json::from_slice(&bytes).unwrap_or(Value::Null))
     }
 
@@ -107,9 +106,7 @@ impl Server {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let request =
             Request::builder().method(method).uri(path).header("content-type", content_type).body(Body::from(body)).unwrap();
-        let response = self.send(Peer::Certified(caller.clone()), request).await;
-        let code = response.status().as_u16();
-        let bytes = response.into_body().collect().await.unwrap().to_bytes();
+        let (code, bytes) = read(self.send(Peer::Certified(caller.clone()), request).await).await;
         (code, serde_json::from_slice(&bytes).unwrap_or(Value::Null))
     }
 
@@ -121,6 +118,12 @@ impl Server {
 
     pub(crate) async fn get(&self, path: &str) -> (u16, Value) {
         self.ask(Method::GET, path, "", String::new()).await
+    }
+
+    /// A GET that names the form of its answer.
+    pub(crate) async fn accepting(&self, path: &str, accept: &str) -> Value {
+        let request = Request::get(path).header("accept", accept).body(Body::empty()).unwrap();
+        serde_json::from_slice(&read(self.send(Peer::Loopback, request).await).await.1).unwrap()
     }
 
     pub(crate) async fn create(&self, path: &str, object: Value) -> Value {

@@ -1,23 +1,16 @@
 //! A server "in the cluster" behind TLS, asked through ours.
 
-use std::time::Duration;
-
 use axum::body::Body;
 use axum::response::IntoResponse as _;
-use balsa_process::identity::Actor;
 use balsa_process::pki::Authority;
-use balsa_process::tls::ClientCertificate;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{Method, Request, StatusCode};
 use http_body_util::BodyExt as _;
-use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
 
 use super::keeper;
-use crate::rest::Peer;
-use crate::storage::Store as _;
+use crate::testing::serve_tls;
 use crate::tests::Server;
 
 const GROUP: &str = "wardle.example.com";
@@ -49,32 +42,7 @@ async fn wardle(request: Request<Body>) -> axum::response::Response {
 
 /// Its port, and the certificate (PEM) that vouches for it.
 async fn serve() -> (u16, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let authority = Authority::open_or_create(folder.path()).unwrap();
-    let actor = Actor { user: "wardle".into(), groups: Vec::new() };
-    let files = authority.issue_files(folder.path(), "w", &actor, &["sample-api.default.svc".into()]).unwrap();
-    let config = files.load().unwrap().rustls_server(ClientCertificate::Optional, &[b"http/1.1"]).unwrap();
-    let acceptor = tokio_rustls::TlsAcceptor::from(config);
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = listener.local_addr().unwrap().port();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let acceptor = acceptor.clone();
-            tokio::spawn(async move {
-                let Ok(stream) = acceptor.accept(stream).await else { return };
-                let service = hyper::service::service_fn(|request: Request<hyper::body::Incoming>| async move {
-                    Ok::<_, std::convert::Infallible>(wardle(request.map(Body::new)).await)
-                });
-                let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
-            });
-        }
-    });
-    (port, authority.certificate_pem().to_owned())
-}
-
-async fn settled(server: &Server) {
-    let written = server.store.revision().await.unwrap();
-    assert!(server.rest.api.caches.wait_for(written, Duration::from_secs(30)).await);
+    serve_tls(&["sample-api.default.svc".into()], wardle).await
 }
 
 fn service(port: u16, bundle: &str) -> Value {
@@ -95,10 +63,10 @@ async fn a_server_in_the_cluster_serves_a_group() {
     let flunders = format!("/apis/{GROUP}/v1/namespaces/default/flunders");
     assert_eq!(server.get(&flunders).await.0, 404, "nobody serves it yet");
     let made = server.create(SERVICES, service(port, &bundle)).await;
-    settled(&server).await;
+    server.settle().await;
     assert_eq!(server.get(&flunders).await.0, 503);
     assert!(!keeper::once(&server.rest).await.unwrap());
-    settled(&server).await;
+    server.settle().await;
     let one = format!("{SERVICES}/v1.{GROUP}");
     assert_eq!(available(&server.get(&one).await.1), ("False".into(), "ServiceNotFound".into()));
     let there = json!({"metadata": {"name": "sample-api"}, "spec": {"type": "ExternalName", "externalName": "nowhere.invalid"}});
@@ -107,9 +75,9 @@ async fn a_server_in_the_cluster_serves_a_group() {
         .patch("/api/v1/namespaces/default/services/sample-api", "merge-patch+json", json!({"spec": {"externalName": "localhost"}}))
         .await;
     assert_eq!(code, 200, "{said}");
-    settled(&server).await;
+    server.settle().await;
     assert!(keeper::once(&server.rest).await.unwrap(), "{}", server.get(&one).await.1);
-    settled(&server).await;
+    server.settle().await;
     assert_eq!(available(&server.get(&one).await.1), ("True".into(), "Passed".into()));
     let (code, said) = server.ask(Method::POST, &format!("{flunders}?dryRun=All"), "application/json", "data".into()).await;
     assert_eq!((code, said["method"].as_str(), said["body"].as_u64(), said["query"].as_str()), (200, Some("POST"), Some(4), Some("dryRun=All")));
@@ -125,9 +93,9 @@ async fn a_server_in_the_cluster_serves_a_group() {
     assert_eq!(list["resources"][0]["kind"], "Flunder");
     let accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
     let beside = server.beside().await;
-    settled(&beside).await;
+    beside.settle().await;
     for one in [&server, &beside] {
-        let document = ask(one, "/apis", accept).await;
+        let document = one.accepting("/apis", accept).await;
         let entry = document["items"].as_array().unwrap().iter().find(|item| item["metadata"]["name"] == GROUP).unwrap();
         assert_eq!(entry["versions"][0]["resources"][0]["responseKind"]["kind"], "Flunder");
         assert_eq!(entry["versions"][0]["freshness"], "Current", "whoever finds it available has asked");
@@ -135,29 +103,23 @@ async fn a_server_in_the_cluster_serves_a_group() {
     its_documents_stand_among_ours(&server).await;
     let (code, _) = server.delete(&one, json!({"preconditions": {"uid": made["metadata"]["uid"]}})).await;
     assert_eq!(code, 200);
-    settled(&server).await;
+    server.settle().await;
     assert_eq!(server.get(&flunders).await.0, 404);
     keeper::once(&server.rest).await.unwrap();
     assert_eq!(server.get(&format!("/openapi/v3/apis/{GROUP}/v1")).await.0, 404);
 }
 
-async fn ask(server: &Server, path: &str, accept: &str) -> Value {
-    let request = Request::get(path).header("accept", accept).body(Body::empty()).unwrap();
-    let body = server.send(Peer::Loopback, request).await.into_body().collect().await.unwrap().to_bytes();
-    serde_json::from_slice(&body).unwrap()
-}
-
 async fn its_documents_stand_among_ours(server: &Server) {
-    let two = ask(server, "/openapi/v2", "application/json").await;
+    let two = server.accepting("/openapi/v2", "application/json").await;
     assert!(two["paths"][format!("/apis/{GROUP}/v1/namespaces/{{namespace}}/flunders")].is_object());
     assert!(two["paths"]["/version"].is_null());
     let meta = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
     assert_eq!(two["definitions"]["example.Flunder"]["properties"]["metadata"]["$ref"], format!("#/definitions/{meta}_v2"));
     assert_eq!(two["definitions"][format!("{meta}_v2")]["description"], "of another age");
     assert_ne!(two["definitions"][meta]["description"], "of another age");
-    let index = ask(server, "/openapi/v3", "application/json").await;
+    let index = server.accepting("/openapi/v3", "application/json").await;
     let address = index["paths"][format!("apis/{GROUP}/v1")]["serverRelativeURL"].as_str().unwrap().to_owned();
-    let three = ask(server, &address, "application/json").await;
+    let three = server.accepting(&address, "application/json").await;
     let schema = &three["paths"][format!("/apis/{GROUP}/v1/namespaces/{{namespace}}/flunders")]["get"]["responses"]["200"]["content"];
     assert_eq!(schema["application/json"]["schema"]["$ref"], "#/components/schemas/example.Flunder");
 }
@@ -170,9 +132,9 @@ async fn a_certificate_that_nobody_vouches_for_is_refused() {
     server.create(SERVICES, service(port, other.certificate_pem())).await;
     let there = json!({"metadata": {"name": "sample-api"}, "spec": {"type": "ExternalName", "externalName": "localhost"}});
     server.create("/api/v1/namespaces/default/services", there).await;
-    settled(&server).await;
+    server.settle().await;
     assert!(!keeper::once(&server.rest).await.unwrap());
-    settled(&server).await;
+    server.settle().await;
     let (_, object) = server.get(&format!("{SERVICES}/v1.{GROUP}")).await;
     assert_eq!(available(&object), ("False".into(), "FailedDiscoveryCheck".into()));
     let message = object["status"]["conditions"][0]["message"].as_str().unwrap().to_owned();
@@ -183,7 +145,7 @@ async fn a_certificate_that_nobody_vouches_for_is_refused() {
 async fn what_we_serve_ourselves_is_listed_too() {
     let server = Server::start().await;
     keeper::once(&server.rest).await.unwrap();
-    settled(&server).await;
+    server.settle().await;
     let (_, list) = server.get(SERVICES).await;
     let items = list["items"].as_array().unwrap();
     let apps = items.iter().find(|item| item["metadata"]["name"] == "v1.apps").unwrap();

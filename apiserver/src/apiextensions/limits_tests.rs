@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::tests::{accepting, install, until};
+use super::tests::{install, until};
 use crate::storage::{Store as _, envelope, resource_prefix};
 use crate::tests::Server;
 
@@ -27,7 +27,7 @@ async fn a_column_that_cannot_be_parsed_costs_only_the_columns() {
     let path = format!(".spec.l{}", "[?(@.a".repeat(20_000));
     install(&server, definition(json!({}), json!([{"name": "x", "type": "string", "jsonPath": path}]))).await;
     server.create(FREES, free("a", 1)).await;
-    let table = accepting(&server, FREES, "application/json;as=Table;g=meta.k8s.io;v=v1").await;
+    let table = server.accepting(FREES, "application/json;as=Table;g=meta.k8s.io;v=v1").await;
     assert_eq!(table["columnDefinitions"][1]["name"], "Age");
 }
 
@@ -106,7 +106,7 @@ async fn what_was_stored_too_deep_is_listed_changed_and_deleted() {
         server.store.put(&key, envelope::encode("example.com", "v1", "Free", "default", name, &object), 0, None).await.unwrap();
     }
     server.settle().await;
-    let listed = accepting(&server, FREES, "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1").await;
+    let listed = server.accepting(FREES, "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1").await;
     assert_eq!(listed["items"].as_array().map(Vec::len), Some(2));
     let held = format!("{FREES}/held");
     assert_eq!(server.delete(&held, json!({})).await.0, 200);

@@ -6,12 +6,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use axum::body::Body;
 use http::{Method, Request};
-use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 
 use super::convert::Reach;
 use crate::rest::Peer;
 use crate::storage::memory::MemoryStore;
+use crate::testing::read;
 use crate::tests::Server;
 
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
@@ -80,15 +80,8 @@ async fn warned(server: &Server, method: Method, path: &str, kind: &str, body: &
     let request = Request::builder().method(method).uri(path).header("content-type", kind).body(Body::from(body.to_owned())).unwrap();
     let response = server.send(Peer::Loopback, request).await;
     let warnings = response.headers().get_all("warning").iter().map(|text| text.to_str().unwrap().to_owned()).collect();
-    let code = response.status().as_u16();
-    let bytes = response.into_body().collect().await.unwrap().to_bytes();
+    let (code, bytes) = read(response).await;
     (code, serde_json::from_slice(&bytes).unwrap_or_default(), warnings)
-}
-
-pub(super) async fn accepting(server: &Server, path: &str, accept: &str) -> Value {
-    let request = Request::get(path).header("accept", accept).body(Body::empty()).unwrap();
-    let bytes = server.send(Peer::Loopback, request).await.into_body().collect().await.unwrap().to_bytes();
-    serde_json::from_slice(&bytes).unwrap_or_default()
 }
 
 #[tokio::test]
@@ -112,7 +105,7 @@ async fn a_definition_is_established_and_served() {
     let names: Vec<&str> = resources["resources"].as_array().unwrap().iter().map(|one| one["name"].as_str().unwrap()).collect();
     assert_eq!(names, ["crontabs", "crontabs/status", "crontabs/scale"]);
     assert_eq!(resources["resources"][0]["shortNames"], json!(["ct"]));
-    let all = accepting(&server, "/apis", "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList").await;
+    let all = server.accepting("/apis", "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList").await;
     let own = all["items"].as_array().unwrap().iter().find(|one| one["metadata"]["name"] == "stable.example.com").unwrap();
     assert_eq!(own["versions"][0]["resources"][0]["subresources"][1]["responseKind"], json!({"group": "autoscaling", "version": "v1", "kind": "Scale"}));
     assert_eq!(own["versions"][0]["resources"][0]["subresources"][0]["responseKind"]["kind"], "CronTab");
@@ -259,11 +252,11 @@ async fn lists_watches_and_tables() {
     assert_eq!((&page["items"][0]["metadata"]["name"], &rest["items"][0]["metadata"]["name"]), (&json!("a"), &json!("b")));
     let (_, everywhere) = server.get("/apis/stable.example.com/v1/crontabs?labelSelector=l%3Dx").await;
     assert_eq!(everywhere["items"].as_array().unwrap().len(), 1);
-    let table = accepting(&server, TABS, "application/json;as=Table;v=v1;g=meta.k8s.io").await;
+    let table = server.accepting(TABS, "application/json;as=Table;v=v1;g=meta.k8s.io").await;
     let columns: Vec<&str> = table["columnDefinitions"].as_array().unwrap().iter().map(|one| one["name"].as_str().unwrap()).collect();
     assert_eq!(columns, ["Name", "Cron", "Replicas"]);
     assert_eq!(table["rows"][0]["cells"], json!(["a", "* * * * 5", 1]));
-    let partial = accepting(&server, TABS, "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io").await;
+    let partial = server.accepting(TABS, "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io").await;
     assert_eq!((partial["kind"].as_str(), partial["items"][1]["metadata"]["name"].as_str()), (Some("PartialObjectMetadataList"), Some("b")));
     // A watch with a selector sees objects enter and leave it.
     let version = listed["metadata"]["resourceVersion"].as_str().unwrap();

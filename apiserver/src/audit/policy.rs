@@ -174,11 +174,7 @@ impl Choice {
         if self.group != asked.group && self.group != "*" {
             return false;
         }
-        let full = if asked.subresource.is_empty() {
-            asked.resource.clone()
-        } else {
-            format!("{}/{}", asked.resource, asked.subresource)
-        };
+        let full = asked.full_resource();
         self.resources.is_empty()
             || (self.names.is_empty() || self.names.contains(&asked.name))
                 && self.resources.iter().any(|own| {

@@ -4,12 +4,12 @@ use axum::body::Body;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{Method, Request};
-use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 
 use crate::authn::Caller;
 use crate::authn::front_proxy::{FrontProxy, FrontProxyFlags};
 use crate::rest::Peer;
+use crate::testing::read;
 use crate::tests::Server;
 
 const REVIEWS: &str = "/apis/authentication.k8s.io/v1";
@@ -19,9 +19,7 @@ async fn whoami(server: &Server, headers: &[(&str, &str)]) -> (u16, Value) {
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
-    let response = server.send(Peer::Unknown, request.body(Body::from("{}")).unwrap()).await;
-    let code = response.status().as_u16();
-    let bytes = response.into_body().collect().await.unwrap().to_bytes();
+    let (code, bytes) = read(server.send(Peer::Unknown, request.body(Body::from("{}")).unwrap()).await).await;
     let value: Value = serde_json::from_slice(&bytes).unwrap();
     (code, if code == 201 { value["status"]["userInfo"].clone() } else { value })
 }
@@ -180,9 +178,7 @@ async fn a_proxy_is_believed_and_nobody_else() {
         if named {
             request = request.header("x-remote-user", "ann").header("x-remote-group", "dev");
         }
-        let response = server.send(peer, request.body(Body::from("{}")).unwrap()).await;
-        let code = response.status().as_u16();
-        let bytes = response.into_body().collect().await.unwrap().to_bytes();
+        let (code, bytes) = read(server.send(peer, request.body(Body::from("{}")).unwrap()).await).await;
         let value: Value = serde_json::from_slice(&bytes).unwrap();
         (code, value["status"]["userInfo"]["username"].as_str().unwrap_or_default().to_owned())
     };

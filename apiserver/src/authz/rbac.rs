@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use balsa_api::kinds::rbac::{has, has_resource};
 use balsa_process::identity::names;
 use serde_json::Value;
 
@@ -32,6 +33,11 @@ pub struct Attributes {
 }
 
 impl Attributes {
+    /// `pods`, or `pods/log`.
+    pub fn full_resource(&self) -> String {
+        if self.subresource.is_empty() { self.resource.clone() } else { format!("{}/{}", self.resource, self.subresource) }
+    }
+
     /// Takes over what a list, watch or deletecollection selects by field: a request for one name is about that name.
     /// A selector that cannot be read selects nothing here; the request itself then fails.
     #[must_use]
@@ -61,10 +67,6 @@ pub struct Rule {
     pub names: Vec<String>,
     /// `/healthz`, `/api/*`, `*`
     pub paths: Vec<String>,
-}
-
-fn has(list: &[String], wanted: &str) -> bool {
-    list.iter().any(|own| own == "*" || own == wanted)
 }
 
 impl Rule {
@@ -98,21 +100,14 @@ impl Rule {
         if !attributes.path.is_empty() {
             return self.paths.iter().any(|path| path_matches(path, &attributes.path));
         }
-        let Attributes { resource, subresource, .. } = attributes;
-        let is_asked = |own: &str| {
-            if subresource.is_empty() {
-                return own == resource;
-            }
-            let parent = own.strip_suffix(subresource.as_str()).and_then(|rest| rest.strip_suffix('/'));
-            parent.is_some_and(|parent| parent == "*" || parent == resource)
-        };
         has(&self.groups, &attributes.group)
-            && self.resources.iter().any(|own| own == "*" || is_asked(own))
+            && has_resource(&self.resources, &attributes.resource, &attributes.subresource)
             && (self.names.is_empty() || self.names.contains(&attributes.name))
     }
 }
 
-fn path_matches(pattern: &str, path: &str) -> bool {
+/// Whether a pattern of `nonResourceURLs` includes a path.
+pub fn path_matches(pattern: &str, path: &str) -> bool {
     match pattern.strip_suffix('*') {
         Some(prefix) => path.starts_with(prefix),
         None => pattern == path,

@@ -4,13 +4,12 @@
 
 use std::sync::{Arc, LazyLock};
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, Error, RootCertStore};
 use x509_parser::prelude::{ASN1Time, FromDer as _, X509Certificate, X509Version};
 
 /// From the distribution's files, or from `SSL_CERT_FILE` and `SSL_CERT_DIR`.
@@ -59,17 +58,15 @@ impl Bundle {
         }
         Ok(Self { certificates: (!pem.is_empty()).then_some(certificates), provider })
     }
-}
 
-impl ServerCertVerifier for Bundle {
-    fn verify_server_cert(
+    /// A [`balsa_process::tls::Check`].
+    pub fn check(
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        _: &[u8],
         now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
+    ) -> Result<(), Error> {
         let (leaf, parsed) = (parse(end_entity).ok_or(CertificateError::BadEncoding)?, ParsedCertificate::try_from(end_entity)?);
         let time = ASN1Time::from_timestamp(now.as_secs().cast_signed()).map_err(|_| Error::FailedToGetCurrentTime)?;
         let trusted = self.certificates.as_ref().unwrap_or_else(|| &SYSTEM);
@@ -84,29 +81,7 @@ impl ServerCertVerifier for Bundle {
             roots.add_parsable_certificates(issuers().map(|(der, _)| der.clone()));
             verify_server_cert_signed_by_trust_anchor(&parsed, &roots, intermediates, now, algorithms)?;
         }
-        verify_server_name(&parsed, name).map(|()| ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.provider.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.provider.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
+        verify_server_name(&parsed, name)
     }
 }
 
@@ -139,7 +114,7 @@ mod tests {
 
     fn accepts(pem: &str, (served, _): &Made, between: &[CertificateDer<'_>]) -> bool {
         let name = ServerName::try_from("hook").expect("a name");
-        bundle(pem).expect("a bundle").verify_server_cert(served.der(), between, &name, &[], UnixTime::now()).is_ok()
+        bundle(pem).expect("a bundle").check(served.der(), between, &name, UnixTime::now()).is_ok()
     }
 
     #[test]

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::machine::{LevelLimits, Limited, Queuing};
 use crate::authn::Caller;
-use crate::authz::rbac::Attributes;
+use crate::authz::rbac::{Attributes, path_matches};
 use crate::value;
 
 /// The most queues of a level, whatever its object says.
@@ -222,14 +222,10 @@ fn fits(rule: &Value, caller: &Caller, asked: &Attributes) -> bool {
         return list("nonResourceRules").any(|rule| {
             let paths = value::strings(rule, "/nonResourceURLs");
             any(&rule["verbs"], &asked.verb)
-                && paths.iter().any(|path| path_fits(path, &asked.path))
+                && paths.iter().any(|path| path_matches(path, &asked.path))
         });
     }
-    let full = if asked.subresource.is_empty() {
-        asked.resource.clone()
-    } else {
-        format!("{}/{}", asked.resource, asked.subresource)
-    };
+    let full = asked.full_resource();
     list("resourceRules").any(|rule| {
         let scope = if asked.namespace.is_empty() {
             rule.get("clusterScope").and_then(Value::as_bool).unwrap_or_default()
@@ -241,13 +237,6 @@ fn fits(rule: &Value, caller: &Caller, asked: &Attributes) -> bool {
             && any(&rule["apiGroups"], &asked.group)
             && any(&rule["resources"], &full)
     })
-}
-
-fn path_fits(rule: &str, path: &str) -> bool {
-    match rule.strip_suffix('*') {
-        Some(prefix) => path.starts_with(prefix),
-        None => rule == path,
-    }
 }
 
 fn is_subject(subject: &Value, caller: &Caller) -> bool {

@@ -33,18 +33,11 @@ pub fn forward(headers: &mut HeaderMap, host: &str, client: Option<&str>, uri: &
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn map(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
-        let mut headers = HeaderMap::new();
-        for (name, value) in pairs {
-            headers.append(*name, HeaderValue::from_static(value));
-        }
-        headers
-    }
+    use crate::testing::header_map;
 
     #[test]
     fn what_is_ours_stays_here() {
-        let mut headers = map(&[
+        let mut headers = header_map(&[
             ("connection", "keep-alive, X-Mine"), ("x-mine", "1"), ("keep-alive", "5"), ("te", "trailers"), ("accept", "*/*"),
             ("authorization", "Bearer secret"), ("impersonate-user", "root"), ("impersonate-extra-a", "b"),
             ("transfer-encoding", "chunked"), ("x-forwarded-for", "1.2.3.4"),

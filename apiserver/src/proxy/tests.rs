@@ -8,9 +8,6 @@ use axum::Router;
 use axum::extract::WebSocketUpgrade;
 use axum::extract::ws::Message;
 use axum::response::IntoResponse as _;
-use balsa_process::identity::Actor;
-use balsa_process::pki::Authority;
-use balsa_process::tls::ClientCertificate;
 use balsa_proto::node::node_server::{Node, NodeServer};
 use balsa_proto::node::{
     LogsChunk, LogsRequest, PortForwardInput, PortForwardOutput, ReadRequest, ReadResponse, StreamInput, StreamOutput,
@@ -28,6 +25,7 @@ use tonic::{Status, Streaming};
 
 use super::*;
 use crate::rest::Peer;
+use crate::testing::serve_tls;
 use crate::tests::Server;
 
 /// Forwards ports of any pod to ports of this machine.
@@ -144,36 +142,11 @@ async fn serve_inside() -> u16 {
     port
 }
 
-/// The same behind TLS, with a certificate that nobody vouches for.
-async fn serve_inside_tls() -> u16 {
-    let folder = tempfile::tempdir().unwrap();
-    let actor = Actor { user: "whoever".into(), groups: Vec::new() };
-    let files = Authority::open_or_create(folder.path()).unwrap().issue_files(folder.path(), "pod", &actor, &[]).unwrap();
-    let identity = files.load().unwrap();
-    let config = identity.rustls_server(ClientCertificate::Optional, &[b"http/1.1"]).unwrap();
-    let acceptor = tokio_rustls::TlsAcceptor::from(config);
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = listener.local_addr().unwrap().port();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let acceptor = acceptor.clone();
-            tokio::spawn(async move {
-                let Ok(stream) = acceptor.accept(stream).await else { return };
-                let service = hyper::service::service_fn(|request: Request<hyper::body::Incoming>| async move {
-                    Ok::<_, std::convert::Infallible>(inside(request.map(Body::new)).await)
-                });
-                let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
-            });
-        }
-    });
-    port
-}
-
 const PODS: &str = "/api/v1/namespaces/default/pods";
 
 impl World {
     async fn start() -> Self {
-        let ports = BTreeMap::from([(80, serve_inside().await), (443, serve_inside_tls().await)]);
+        let ports = BTreeMap::from([(80, serve_inside().await), (443, serve_tls(&[], inside).await.0)]);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let agent = listener.local_addr().unwrap().port();
         tokio::spawn(

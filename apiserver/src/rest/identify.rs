@@ -1,6 +1,7 @@
 //! Who sends a request: front proxy, client certificate, bearer token or nobody, and whom they act as.
 
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::hop_by_hop;
 use balsa_process::query::percent_decoded;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -73,8 +74,8 @@ fn bearer(headers: &HeaderMap) -> Option<String> {
     if let Some((_, token)) = by_header {
         return Some(token.trim().to_owned()).filter(|token| !token.is_empty());
     }
-    let protocols = upgrade::items(headers, &header::SEC_WEBSOCKET_PROTOCOL);
-    let encoded = protocols.iter().find_map(|protocol| protocol.strip_prefix(upgrade::TOKEN_PROTOCOL))?;
+    let mut protocols = hop_by_hop::items(headers, &header::SEC_WEBSOCKET_PROTOCOL);
+    let encoded = protocols.find_map(|protocol| protocol.strip_prefix(upgrade::TOKEN_PROTOCOL))?;
     let token = URL_SAFE_NO_PAD.decode(encoded.trim_end_matches('=')).ok()?;
     String::from_utf8(token).ok().filter(|token| !token.is_empty())
 }
@@ -163,18 +164,11 @@ impl Wanted {
 mod tests {
     use super::*;
     use crate::streaming::upgrade::TOKEN_PROTOCOL;
-
-    fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
-        let mut headers = HeaderMap::new();
-        for (name, value) in pairs {
-            headers.append(*name, value.parse().unwrap());
-        }
-        headers
-    }
+    use crate::testing::header_map;
 
     #[test]
     fn everything_that_is_assumed_is_asked_for() {
-        let wanted = Wanted::read(&headers(&[
+        let wanted = Wanted::read(&header_map(&[
             ("impersonate-user", "ann"), ("impersonate-group", "dev"), ("impersonate-uid", "7"),
             ("impersonate-extra-example.com%2fscope", "read"),
         ]))
@@ -193,18 +187,18 @@ mod tests {
         let caller = wanted.caller();
         assert_eq!(caller.groups, ["dev", "system:authenticated"]);
         assert_eq!(caller.extra["example.com/scope"], ["read"]);
-        let account = Wanted::read(&headers(&[("impersonate-user", "system:serviceaccount:d:sa")])).unwrap().unwrap();
+        let account = Wanted::read(&header_map(&[("impersonate-user", "system:serviceaccount:d:sa")])).unwrap().unwrap();
         assert_eq!(account.caller().groups, ["system:serviceaccounts", "system:serviceaccounts:d", "system:authenticated"]);
-        assert!(Wanted::read(&headers(&[])).unwrap().is_none());
-        assert!(Wanted::read(&headers(&[("impersonate-uid", "7")])).is_err());
+        assert!(Wanted::read(&header_map(&[])).unwrap().is_none());
+        assert!(Wanted::read(&header_map(&[("impersonate-uid", "7")])).is_err());
     }
 
     #[test]
     fn tokens_come_by_header_or_by_protocol() {
-        assert_eq!(bearer(&headers(&[("authorization", "Bearer x.y")])).as_deref(), Some("x.y"));
-        assert_eq!(bearer(&headers(&[("authorization", "Basic x")])), None);
+        assert_eq!(bearer(&header_map(&[("authorization", "Bearer x.y")])).as_deref(), Some("x.y"));
+        assert_eq!(bearer(&header_map(&[("authorization", "Basic x")])), None);
         let protocol = format!("v4.channel.k8s.io, {TOKEN_PROTOCOL}{}", URL_SAFE_NO_PAD.encode("x.y"));
-        assert_eq!(bearer(&headers(&[("sec-websocket-protocol", &protocol)])).as_deref(), Some("x.y"));
-        assert_eq!(bearer(&headers(&[("sec-websocket-protocol", &format!("{TOKEN_PROTOCOL}%%"))])), None);
+        assert_eq!(bearer(&header_map(&[("sec-websocket-protocol", &protocol)])).as_deref(), Some("x.y"));
+        assert_eq!(bearer(&header_map(&[("sec-websocket-protocol", &format!("{TOKEN_PROTOCOL}%%"))])), None);
     }
 }

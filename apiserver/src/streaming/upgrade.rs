@@ -2,6 +2,7 @@
 
 use axum::body::Body;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::hop_by_hop::{has_item, items};
 use http::header::{CONNECTION, HeaderName, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL, UPGRADE};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
@@ -32,31 +33,23 @@ pub enum Wish {
     Plain,
 }
 
-/// Every comma-separated item of every line of a header.
-pub fn items(headers: &HeaderMap, name: &HeaderName) -> Vec<String> {
-    let lines = headers.get_all(name).iter().filter_map(|line| line.to_str().ok());
-    lines.flat_map(|line| line.split(',')).map(|item| item.trim().to_owned()).filter(|item| !item.is_empty()).collect()
-}
-
 /// Reads the headers.
 pub fn wish(headers: &HeaderMap) -> ApiResult<Wish> {
-    let has =
-        |name: &HeaderName, wanted: &str| items(headers, name).iter().any(|item| item.eq_ignore_ascii_case(wanted));
-    if !has(&CONNECTION, "upgrade") {
+    if !has_item(headers, &CONNECTION, "upgrade") {
         return Ok(Wish::Plain);
     }
-    if has(&UPGRADE, "websocket") {
+    if has_item(headers, &UPGRADE, "websocket") {
         let key = headers.get(SEC_WEBSOCKET_KEY).and_then(|key| key.to_str().ok());
         let Some(key) = key else {
             return Err(ApiError::bad_request("the WebSocket request has no Sec-WebSocket-Key"));
         };
-        let mut offers = items(headers, &SEC_WEBSOCKET_PROTOCOL);
+        let mut offers: Vec<String> = items(headers, &SEC_WEBSOCKET_PROTOCOL).map(str::to_owned).collect();
         // A token must not come back in an answer.
         offers.retain(|offer| !offer.starts_with(TOKEN_PROTOCOL));
         return Ok(Wish::WebSocket { key: key.to_owned(), offers });
     }
-    if has(&UPGRADE, "SPDY/3.1") {
-        return Ok(Wish::Spdy { offers: items(headers, &STREAM_PROTOCOL) });
+    if has_item(headers, &UPGRADE, "SPDY/3.1") {
+        return Ok(Wish::Spdy { offers: items(headers, &STREAM_PROTOCOL).map(str::to_owned).collect() });
     }
     Ok(Wish::Plain)
 }
@@ -125,18 +118,11 @@ pub fn websocket_config() -> WebSocketConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
-        let mut headers = HeaderMap::new();
-        for (name, value) in pairs {
-            headers.append(*name, HeaderValue::from_static(value));
-        }
-        headers
-    }
+    use crate::testing::header_map;
 
     #[test]
     fn the_wish_is_in_the_headers() {
-        let websocket = headers(&[
+        let websocket = header_map(&[
             ("connection", "keep-alive, Upgrade"),
             ("upgrade", "WebSocket"),
             ("sec-websocket-key", "abc"),
@@ -144,7 +130,7 @@ mod tests {
         ]);
         let offers = vec!["v5.channel.k8s.io".to_owned(), "v4.channel.k8s.io".to_owned()];
         assert_eq!(wish(&websocket).unwrap(), Wish::WebSocket { key: "abc".into(), offers });
-        let spdy = headers(&[
+        let spdy = header_map(&[
             ("connection", "Upgrade"),
             ("upgrade", "SPDY/3.1"),
             ("x-stream-protocol-version", "v4.channel.k8s.io"),
@@ -152,7 +138,7 @@ mod tests {
         ]);
         let offers = vec!["v4.channel.k8s.io".to_owned(), "channel.k8s.io".to_owned()];
         assert_eq!(wish(&spdy).unwrap(), Wish::Spdy { offers });
-        assert_eq!(wish(&headers(&[])).unwrap(), Wish::Plain);
-        assert!(wish(&headers(&[("connection", "upgrade"), ("upgrade", "websocket")])).is_err());
+        assert_eq!(wish(&header_map(&[])).unwrap(), Wish::Plain);
+        assert!(wish(&header_map(&[("connection", "upgrade"), ("upgrade", "websocket")])).is_err());
     }
 }

@@ -19,22 +19,27 @@ const HOP_BY_HOP: [&str; 9] = [
 /// How often a request has passed the Ingress proxy.
 pub const PASSES: HeaderName = HeaderName::from_static("x-balsa-passes");
 
+/// Every comma-separated item of every line of a header.
+pub fn items<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'h str> + use<'h> {
+    let lines = headers.get_all(name).iter().filter_map(|line| line.to_str().ok());
+    lines.flat_map(|line| line.split(',')).map(str::trim).filter(|item| !item.is_empty())
+}
+
+/// Whether a header has this item, in any case.
+pub fn has_item(headers: &HeaderMap, name: &HeaderName, wanted: &str) -> bool {
+    items(headers, name).any(|item| item.eq_ignore_ascii_case(wanted))
+}
+
 /// The protocol that a request or an answer asks the connection to change to.
 pub fn upgrade(headers: &HeaderMap) -> Option<HeaderValue> {
-    let lines = headers.get_all(header::CONNECTION).iter().filter_map(|line| line.to_str().ok());
-    let asks = lines.flat_map(|line| line.split(',')).any(|word| word.trim().eq_ignore_ascii_case("upgrade"));
-    headers.get(header::UPGRADE).filter(|_| asks).cloned()
+    headers.get(header::UPGRADE).filter(|_| has_item(headers, &header::CONNECTION, "upgrade")).cloned()
 }
 
 /// Removes what is about one connection; an upgrade is kept.
 pub fn strip(headers: &mut HeaderMap) {
     let kept = upgrade(headers);
-    let named: Vec<HeaderName> = headers
-        .get_all(header::CONNECTION)
-        .iter()
-        .filter_map(|line| line.to_str().ok())
-        .flat_map(|line| line.split(','))
-        .filter_map(|word| word.trim().parse().ok())
+    let named: Vec<HeaderName> = items(headers, &header::CONNECTION)
+        .filter_map(|word| word.parse().ok())
         // Else a loop could hide its count.
         .filter(|name| name != PASSES)
         .collect();
@@ -55,11 +60,7 @@ mod tests {
     use super::*;
 
     fn map(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
-        let mut headers = HeaderMap::new();
-        for (name, value) in pairs {
-            headers.append(*name, HeaderValue::from_static(value));
-        }
-        headers
+        pairs.iter().map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value))).collect()
     }
 
     #[test]

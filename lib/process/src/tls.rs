@@ -236,22 +236,36 @@ pub fn trusting_client() -> Result<Arc<ClientConfig>, TlsError> {
 
 /// What [`trusting_client`] checks a server's certificate with.
 pub fn anybody() -> Arc<dyn ServerCertVerifier> {
-    Arc::new(Anybody(provider()))
+    verifier(Box::new(|_, _, _, _| Ok(())))
 }
 
-#[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+/// Whether a server is trusted: by its certificate, the intermediate ones, the name that the client called, and the time.
+pub type Check =
+    dyn Fn(&CertificateDer<'_>, &[CertificateDer<'_>], &ServerName<'_>, UnixTime) -> Result<(), rustls::Error> + Send + Sync;
 
-impl ServerCertVerifier for Anybody {
+/// Leaves a server's certificate to `check`, and verifies that the server holds its key.
+pub fn verifier(check: Box<Check>) -> Arc<dyn ServerCertVerifier> {
+    Arc::new(Verifier(provider(), check))
+}
+
+struct Verifier(Arc<CryptoProvider>, Box<Check>);
+
+impl std::fmt::Debug for Verifier {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Verifier")
+    }
+}
+
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
         _: &[u8],
-        _: UnixTime,
+        now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
+        (self.1)(certificate, intermediates, name, now).map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use balsa_api::kind::{Kind, KindRef};
+use balsa_api::kinds::rbac::has;
 use balsa_api::meta::{GroupVersionKind, GroupVersionResource};
 use balsa_api::pod::selector_matches;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -46,10 +47,6 @@ pub struct Hit {
 
 /// The labels of a request's namespace, or why they are not known; none where the request has no namespace.
 pub type NamespaceLabels = Option<Result<BTreeMap<String, String>, balsa_api::status::ApiError>>;
-
-fn has(all: &[String], one: &str) -> bool {
-    all.iter().any(|own| own == "*" || own == one)
-}
 
 impl Rule {
     fn parse(rule: &Value) -> Self {

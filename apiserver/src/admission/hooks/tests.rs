@@ -4,20 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use balsa_process::identity::Actor;
 use balsa_process::lock::Mutex;
-use balsa_process::pki::Authority;
-use balsa_process::tls::ClientCertificate;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt as _;
-use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use crate::rest::Peer;
-use crate::storage::Store as _;
+use crate::testing::serve_tls;
 use crate::tests::Server;
 
 const HOOKS: &str = "/apis/admissionregistration.k8s.io/v1";
@@ -58,30 +54,10 @@ async fn answer(path: &str, request: &Value) -> Value {
 
 impl Backend {
     async fn start() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let authority = Authority::open_or_create(folder.path()).unwrap();
-        let actor = Actor { user: "webhook".into(), groups: Vec::new() };
-        let files = authority.issue_files(folder.path(), "w", &actor, &["localhost".into()]).unwrap();
-        let config = files.load().unwrap().rustls_server(ClientCertificate::Optional, &[b"http/1.1"]).unwrap();
-        let acceptor = tokio_rustls::TlsAcceptor::from(config);
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("https://localhost:{}", listener.local_addr().unwrap().port());
         let asked: Arc<Mutex<Vec<(String, Value)>>> = Arc::default();
         let log = asked.clone();
-        tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                let (acceptor, log) = (acceptor.clone(), log.clone());
-                tokio::spawn(async move {
-                    let Ok(stream) = acceptor.accept(stream).await else { return };
-                    let service = hyper::service::service_fn(move |request: Request<hyper::body::Incoming>| {
-                        let log = log.clone();
-                        async move { Ok::<_, std::convert::Infallible>(serve(log, request).await) }
-                    });
-                    let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
-                });
-            }
-        });
-        Self { url, bundle: STANDARD.encode(authority.certificate_pem()), asked }
+        let (port, authority) = serve_tls(&["localhost".into()], move |request| serve(log.clone(), request)).await;
+        Self { url: format!("https://localhost:{port}"), bundle: STANDARD.encode(authority), asked }
     }
 
     /// A webhook at a path, for these operations on this resource.
@@ -97,7 +73,7 @@ impl Backend {
     }
 }
 
-async fn serve(log: Arc<Mutex<Vec<(String, Value)>>>, request: Request<hyper::body::Incoming>) -> Response<Body> {
+async fn serve(log: Arc<Mutex<Vec<(String, Value)>>>, request: Request<Body>) -> Response<Body> {
     let path = request.uri().path().to_owned();
     let body = request.into_body().collect().await.unwrap().to_bytes();
     let review: Value = serde_json::from_slice(&body).unwrap();
@@ -110,12 +86,7 @@ async fn serve(log: Arc<Mutex<Vec<(String, Value)>>>, request: Request<hyper::bo
 
 async fn configure(server: &Server, plural: &str, name: &str, hooks: Value) {
     server.create(&format!("{HOOKS}/{plural}"), json!({"metadata": {"name": name}, "webhooks": hooks})).await;
-    settled(server).await;
-}
-
-async fn settled(server: &Server) {
-    let written = server.store.revision().await.unwrap();
-    assert!(server.rest.api.caches.wait_for(written, Duration::from_secs(30)).await);
+    server.settle().await;
 }
 
 fn with(mut object: Value, changes: Value) -> Value {
@@ -167,7 +138,7 @@ async fn a_validating_webhook_refuses_writes() {
     assert_eq!(server.post(PODS.replace("pods", "secrets").as_str(), map_secret()).await.0, 201, "no rule names it");
     // Nobody is asked about configurations, so a bad one can be repaired.
     assert_eq!(server.delete(&format!("{HOOKS}/validatingwebhookconfigurations/v"), json!({})).await.0, 200);
-    settled(&server).await;
+    server.settle().await;
     assert_eq!(server.post(MAPS, map("a")).await.0, 201);
 }
 
@@ -222,7 +193,7 @@ async fn failures_count_unless_they_are_to_be_ignored() {
         let answer = server.post(MAPS, map("a")).await;
         server.delete(&format!("{HOOKS}/validatingwebhookconfigurations/v"), json!({})).await;
         if answer.0 == 201 {
-            settled(&server).await;
+            server.settle().await;
             server.delete(&format!("{MAPS}/a"), json!({})).await;
         }
         answer
@@ -252,7 +223,7 @@ async fn failures_count_unless_they_are_to_be_ignored() {
     let (_, error) = failing(service.clone()).await;
     assert!(message(&error).contains("Post \"https://hook.default.svc:443/x?timeout=1s\": service \"hook\" not found"), "{error}");
     server.create("/api/v1/namespaces/default/services", json!({"metadata": {"name": "hook"}, "spec": {"ports": [{"port": 443}], "selector": {"a": "b"}}})).await;
-    settled(&server).await;
+    server.settle().await;
     let (code, error) = failing(service).await;
     assert_eq!(code, 500);
     assert!(message(&error).contains("no endpoints available for service"), "{error}");
@@ -314,7 +285,7 @@ async fn bind(server: &Server, plural: &str, name: &str, policy: Value, binding:
     server.create(&format!("{HOOKS}/{plural}ies"), json!({"metadata": {"name": name}, "spec": policy})).await;
     let binding = with(binding, json!({"policyName": name}));
     server.create(&format!("{HOOKS}/{plural}ybindings"), json!({"metadata": {"name": format!("{name}-b")}, "spec": binding})).await;
-    settled(server).await;
+    server.settle().await;
 }
 
 #[tokio::test]
@@ -346,7 +317,7 @@ async fn validating_policies_deny_warn_and_use_parameters() {
     assert_eq!(server.post(DEPLOYMENTS, deployment("a", 3)).await.0, 201);
     assert_eq!(server.post(DEPLOYMENTS, deployment("free", 1)).await.0, 201);
     server.delete(&format!("{MAPS}/limits"), json!({})).await;
-    settled(&server).await;
+    server.settle().await;
     let (_, error) = server.post(DEPLOYMENTS, deployment("b", 3)).await;
     assert!(message(&error).ends_with("failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction"), "{error}");
     let (code, _) = server.delete(&format!("{HOOKS}/validatingadmissionpolicybindings/p-b"), json!({})).await;
@@ -404,7 +375,7 @@ async fn classes_come_from_the_cluster() {
     let vm = json!({"metadata": {"name": "vm"}, "handler": "vm", "overhead": {"podFixed": {"cpu": "100m"}}});
     server.create("/apis/node.k8s.io/v1/runtimeclasses", vm).await;
     server.create("/api/v1/nodes", json!({"metadata": {"name": "n", "labels": {"topology.kubernetes.io/zone": "z"}}})).await;
-    settled(&server).await;
+    server.settle().await;
     let claim = json!({"metadata": {"name": "c"}, "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}});
     let claims = "/api/v1/namespaces/default/persistentvolumeclaims";
     let made = server.create(claims, claim).await;
