@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::certificates::plan::KUBELET_CLIENT;
 use crate::certificates::signing::request_pem;
-use crate::cluster_tests::{Leading, namespace, typed};
+use crate::cluster_tests::{Leading, api_with_namespace, typed};
 use crate::common::pods;
 
 fn has_event(api: &FakeApi, reason: &str) -> Option<()> {
@@ -41,8 +41,7 @@ fn use_cpu(api: &FakeApi, millis: u32) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_busy_deployment_gets_more_pods() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let flags = ["--horizontal-pod-autoscaler-sync-period", "1", "--horizontal-pod-autoscaler-downscale-stabilization", "1"];
     let leading = Leading::start_with(&api, &flags);
     api.put::<Deployment>(&typed(json!({"metadata": {"name": "web", "namespace": "default"}, "spec": {"replicas": 1,

@@ -1,6 +1,6 @@
 //! All controllers together against an apiserver in memory; the test plays scheduler and node agents.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use balsa_api::meta::GroupVersionResource;
@@ -59,6 +59,37 @@ pub fn shared(api: &FakeApi) -> (Context, tokio_util::sync::DropGuard) {
     (context, stop.drop_guard())
 }
 
+/// An API server with the namespace `default`.
+pub async fn api_with_namespace() -> FakeApi {
+    let api = FakeApi::start().await;
+    api.put(&namespace("default"));
+    api
+}
+
+/// [`shared`] once it shows two nodes.
+pub async fn two_nodes() -> (FakeApi, Context, tokio_util::sync::DropGuard) {
+    let api = FakeApi::start().await;
+    api.put(&node("a"));
+    api.put(&node("b"));
+    let (context, stop) = shared(&api);
+    context.nodes.synced().await;
+    (api, context, stop)
+}
+
+/// Of all events so far.
+pub fn reasons(api: &FakeApi) -> BTreeSet<String> {
+    api.list::<Event>().into_iter().filter_map(|event| event.reason).collect()
+}
+
+/// Puts a pod on a node, and says that it is ready.
+pub fn run_on(pod: &mut Pod, node: &str) {
+    pod.spec.get_or_insert_default().node_name = Some(node.to_owned());
+    pod.status = typed(json!({
+        "phase": "Running",
+        "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"}],
+    }));
+}
+
 pub fn typed<K: serde::de::DeserializeOwned>(value: Value) -> K {
     serde_json::from_value(value).unwrap()
 }
@@ -101,11 +132,7 @@ fn renew(api: &FakeApi, name: &str) {
 fn run_pods(api: &FakeApi, node: &str) {
     for mut pod in api.list::<Pod>() {
         if pods::node(&pod).is_empty() && !pods::is_terminating(&pod) {
-            pod.spec.get_or_insert_default().node_name = Some(node.to_owned());
-            pod.status = typed(json!({
-                "phase": "Running",
-                "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"}],
-            }));
+            run_on(&mut pod, node);
             api.put(&pod);
         }
     }
@@ -132,8 +159,7 @@ fn complete(api: &FakeApi) -> Option<Deployment> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deployment_rolls_out_heals_and_is_collected() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     api.put(&node("n1"));
     let leading = Leading::start(&api, "1h");
     // Every third create is refused once: nothing may be created twice for it.
@@ -272,8 +298,7 @@ async fn a_silent_node_loses_its_pods_and_a_namespace_ends() {
 async fn a_surplus_pod_is_deleted_only_after_its_adoption() {
     let template = deployment(0, "v1").spec.template;
     for (group, kind) in [("apps", "ReplicaSet"), ("apps", "StatefulSet"), ("apps", "DaemonSet"), ("batch", "Job")] {
-        let api = FakeApi::start().await;
-        api.put(&namespace("default"));
+        let api = api_with_namespace().await;
         let labels = &template.metadata.as_ref().unwrap().labels;
         // No owner wants it: the DaemonSet selects other nodes, and the rest have no replicas.
         api.put(&node("n1"));
@@ -296,8 +321,7 @@ async fn a_surplus_pod_is_deleted_only_after_its_adoption() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_copy_takes_over_and_goes_on() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let start = |name: &str| {
         let url = api.url();
         let config = Config::parse_from(["test", "--name", name, "--apiservers", &url, "--listen", "127.0.0.1:0"]);

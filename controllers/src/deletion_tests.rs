@@ -9,7 +9,7 @@ use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::api::core::v1::{LimitRange, Pod, Secret};
 use serde_json::json;
 
-use crate::cluster_tests::{Leading, define_tabs, namespace, node, typed};
+use crate::cluster_tests::{Leading, api_with_namespace, define_tabs, namespace, node, run_on, typed};
 use crate::common::pods;
 
 const REPLICAS: usize = 10;
@@ -62,11 +62,7 @@ async fn rolled_out(api: &FakeApi) -> Leading {
     })));
     api.until("all pods run, and the status says so", |api| {
         for mut pod in api.list::<Pod>().into_iter().filter(|pod| pods::node(pod).is_empty()) {
-            pod.spec.get_or_insert_default().node_name = Some("n1".to_owned());
-            pod.status = typed(json!({
-                "phase": "Running",
-                "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"}],
-            }));
+            run_on(&mut pod, "n1");
             api.put(&pod);
         }
         let ready = api.get::<Deployment>("default", "web")?.status?.ready_replicas?;
@@ -152,8 +148,7 @@ async fn a_change_that_the_collector_has_not_heard_of() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_leader_leaves_nobody_behind() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let owner = api.put::<Secret>(&typed(json!({"metadata": {"name": "owner", "namespace": "default"}})));
     let reference = json!({"apiVersion": "v1", "kind": "Secret", "name": "owner", "uid": owner.metadata.uid});
     api.put::<LimitRange>(&typed(json!({"metadata": {"name": "left", "namespace": "default", "ownerReferences": [reference]}})));
@@ -170,8 +165,7 @@ async fn a_new_leader_leaves_nobody_behind() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_kind_that_is_not_known_yet_leaves_nobody_behind() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let leading = Leading::start(&api, "1h");
     let reference = |uid: &str| json!([{"apiVersion": "v1", "kind": "Secret", "name": "owner", "uid": uid}]);
     let stray = json!({"metadata": {"name": "stray", "namespace": "default", "ownerReferences": reference("nobody")}});
@@ -196,8 +190,7 @@ async fn a_kind_that_is_not_known_yet_leaves_nobody_behind() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_definition_takes_along_what_its_objects_own() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let leading = Leading::start(&api, "1h");
     let tabs = define_tabs(&api);
     let tab = json!({"apiVersion": "example.com/v1", "kind": "CronTab", "metadata": {"name": "owner", "namespace": "default"}});

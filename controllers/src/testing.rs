@@ -4,6 +4,7 @@ mod accounts;
 mod attachments;
 mod certificates;
 mod collected;
+pub mod model;
 mod nodes;
 mod others;
 mod stories;
@@ -17,12 +18,21 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodSpec, PodStatus, Toleration};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use k8s_openapi::jiff::Timestamp;
+use serde_json::Value;
 
 use crate::common::time;
 
 /// The second `seconds` of the test's time.
 pub fn at(seconds: i64) -> Timestamp {
     Timestamp::from_second(1_000_000 + seconds).unwrap()
+}
+
+/// An object with the members of `parts` in place of its own.
+pub fn with(mut object: Value, parts: &Value) -> Value {
+    for (name, value) in parts.as_object().into_iter().flatten() {
+        object[name] = value.clone();
+    }
+    object
 }
 
 /// A Pod in the making; in namespace `default`, Pending.

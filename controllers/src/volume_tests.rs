@@ -1,15 +1,13 @@
 //! Claims and volumes against an apiserver in memory; the test plays scheduler, node agents and a CSI driver.
 
-use std::collections::BTreeSet;
-
 use balsa_api::builtin_storage::{HELD, REMOVE};
 use balsa_client::testing::FakeApi;
 use balsa_client::{ApiError, Cause, DeleteOptions, Patch};
-use k8s_openapi::api::core::v1::{Event, Node, PersistentVolume, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::{CSINode, StorageClass, VolumeAttachment};
 use serde_json::{Value, json};
 
-use crate::cluster_tests::{Leading, namespace, node, typed};
+use crate::cluster_tests::{Leading, api_with_namespace, node, reasons, typed};
 use crate::persistent_volume::SELECTED_NODE;
 use crate::persistent_volume::plan::{claim_phase, phase, volume_name};
 
@@ -32,10 +30,6 @@ pub fn mounts(claim: &str) -> Value {
     json!({"name": "data", "persistentVolumeClaim": {"claimName": claim}})
 }
 
-fn reasons(api: &FakeApi) -> BTreeSet<String> {
-    api.list::<Event>().into_iter().filter_map(|event| event.reason).collect()
-}
-
 fn bound(api: &FakeApi, name: &str) -> Option<PersistentVolume> {
     let claim = api.get::<PersistentVolumeClaim>("default", name).filter(|claim| claim_phase(claim) == "Bound")?;
     api.get("", volume_name(&claim)).filter(|volume| phase(volume) == "Bound")
@@ -43,8 +37,7 @@ fn bound(api: &FakeApi, name: &str) -> Option<PersistentVolume> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_local_volume_lives_as_long_as_its_claim() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let mut n1 = node("n1");
     n1.metadata.labels = Some([("kubernetes.io/hostname".to_owned(), "n1".to_owned())].into());
     api.put(&n1);
@@ -91,8 +84,7 @@ async fn a_local_volume_lives_as_long_as_its_claim() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_static_volume_and_a_claim_that_grows() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     api.put(&class("shared", "shared.balsa.io", "Immediate"));
     let leading = Leading::start(&api, "1h");
     api.put(&claim("plain", ""));
@@ -125,8 +117,7 @@ async fn a_static_volume_and_a_claim_that_grows() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_ephemeral_volume_goes_with_its_pod() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     api.put(&class("shared", "shared.balsa.io", "Immediate"));
     let leading = Leading::start(&api, "1h");
     let template = json!({"spec": claim("", "shared").spec});
@@ -144,8 +135,7 @@ async fn an_ephemeral_volume_goes_with_its_pod() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_volume_is_attached_while_a_pod_needs_it() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     api.put(&node("n1"));
     api.put(&node("n2"));
     let leading = Leading::start(&api, "1h");
@@ -202,8 +192,7 @@ async fn attached(api: &FakeApi) -> (VolumeAttachment, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_forgets_is_told_again() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let leading = Leading::start(&api, "1h");
     let attachment = asked(&api).await;
     api.hold("nodes");
@@ -220,8 +209,7 @@ async fn a_node_that_forgets_is_told_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_attachment_that_came_and_went_unseen_is_created_again() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     api.hold("volumeattachments");
     let leading = Leading::start(&api, "1h");
     let attachment = asked(&api).await;
@@ -235,8 +223,7 @@ async fn an_attachment_that_came_and_went_unseen_is_created_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_is_asked_before_a_volume_is_taken_from_it() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let leading = Leading::start(&api, "1h");
     let (_, name) = attached(&api).await;
     // It uses the volume, which only it knows.
@@ -255,8 +242,7 @@ async fn a_node_is_asked_before_a_volume_is_taken_from_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_gets_a_volume_that_two_ask_for() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let leading = Leading::start(&api, "1h");
     let (mut attachment, _) = attached(&api).await;
     api.put(&node("n2"));
@@ -280,8 +266,7 @@ async fn one_node_gets_a_volume_that_two_ask_for() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_ephemeral_volume_takes_its_name_once_it_is_free() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     api.put(&class("shared", "shared.balsa.io", "Immediate"));
     let leading = Leading::start(&api, "1h");
     api.put(&claim("web-scratch", "shared"));
@@ -298,8 +283,7 @@ async fn an_ephemeral_volume_takes_its_name_once_it_is_free() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_volume_attributes_class_stays_while_a_claim_names_it() {
     use k8s_openapi::api::storage::v1::VolumeAttributesClass as Class;
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let mut user = claim("data", "");
     user.spec.as_mut().unwrap().volume_attributes_class_name = Some("used".to_owned());
     api.put(&user);

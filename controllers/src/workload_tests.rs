@@ -1,22 +1,23 @@
 //! Jobs, StatefulSets and DaemonSets against an apiserver in memory; the test plays scheduler and node agents.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use balsa_client::testing::FakeApi;
 use balsa_client::{ApiError, Cause, DeleteOptions, Patch};
 use k8s_openapi::api::apps::v1::{ControllerRevision, DaemonSet, StatefulSet};
 use k8s_openapi::api::batch::v1::{CronJob, Job};
-use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use serde_json::{Value, json};
 
-use crate::cluster_tests::{Leading, namespace, node, typed};
+use crate::cluster_tests::{Leading, api_with_namespace, node, reasons, run_on, typed};
 use crate::common::pods;
 use crate::daemonset::fit::node_of;
 use crate::job::conditions::is_finished;
 use crate::job::view::has_finalizer;
+use crate::testing::with;
 
 fn job(name: &str, spec: Value) -> Job {
-    let mut whole = json!({
+    let whole = json!({
         "parallelism": 2, "completions": 4, "backoffLimit": 6, "completionMode": "NonIndexed", "suspend": false,
         "podReplacementPolicy": "TerminatingOrFailed",
         "selector": {"matchLabels": {"job": name}},
@@ -25,10 +26,7 @@ fn job(name: &str, spec: Value) -> Job {
             "spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "work"}]},
         },
     });
-    for (field, value) in spec.as_object().into_iter().flatten() {
-        whole[field] = value.clone();
-    }
-    typed(json!({"metadata": {"name": name, "namespace": "default", "creationTimestamp": "2026-01-01T00:00:00Z"}, "spec": whole}))
+    typed(json!({"metadata": {"name": name, "namespace": "default", "creationTimestamp": "2026-01-01T00:00:00Z"}, "spec": with(whole, &spec)}))
 }
 
 /// Ends every running pod in `phase`, and those that are going; what nothing holds disappears.
@@ -45,14 +43,9 @@ fn end_pods(api: &FakeApi, phase: &str, seen: &mut BTreeMap<String, String>) {
     }
 }
 
-fn reasons(api: &FakeApi) -> BTreeSet<String> {
-    api.list::<Event>().into_iter().filter_map(|event| event.reason).collect()
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_job_is_counted_right_over_a_change_of_leaders() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let first = Leading::start(&api, "1h");
     api.fail("CREATE pods", 1, ApiError::unavailable("busy"));
     api.fail("UPDATE jobs/status", 1, ApiError::unavailable("busy"));
@@ -86,8 +79,7 @@ async fn a_job_is_counted_right_over_a_change_of_leaders() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failing_job_ends_and_is_removed_in_time() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let leading = Leading::start(&api, "1h");
     api.put(&job("work", json!({"backoffLimit": 0, "ttlSecondsAfterFinished": 0})));
     let mut seen = BTreeMap::new();
@@ -106,8 +98,7 @@ async fn a_failing_job_ends_and_is_removed_in_time() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cron_job_starts_what_is_due() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let leading = Leading::start(&api, "1h");
     api.put::<CronJob>(&typed(json!({
         "metadata": {"name": "tick", "namespace": "default", "creationTimestamp": "2026-01-01T00:00:00Z"},
@@ -133,8 +124,7 @@ async fn a_cron_job_starts_what_is_due() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_job_that_cannot_be_deleted_does_not_stop_the_schedule() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     api.put::<CronJob>(&typed(json!({
         "metadata": {"name": "tick", "namespace": "default", "creationTimestamp": "2026-01-01T00:00:00Z"},
         "spec": {"schedule": "* * * * *", "successfulJobsHistoryLimit": 0, "jobTemplate": {"spec": {"template": {}}}},
@@ -158,11 +148,7 @@ fn run_pods(api: &FakeApi) {
             api.remove::<Pod>("default", pods::name(&pod));
         } else if !pods::is_ready(&pod) {
             let node = node_of(&pod).unwrap_or("n1").to_owned();
-            pod.spec.get_or_insert_default().node_name = Some(node);
-            pod.status = typed(json!({
-                "phase": "Running",
-                "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"}],
-            }));
+            run_on(&mut pod, &node);
             api.put(&pod);
         }
     }
@@ -176,8 +162,7 @@ fn images(api: &FakeApi) -> Vec<(String, String)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stateful_set_keeps_names_and_claims() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     let leading = Leading::start(&api, "1h");
     let set = |image: &str| -> StatefulSet {
         typed(json!({
@@ -221,8 +206,7 @@ async fn a_stateful_set_keeps_names_and_claims() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_daemon_set_follows_the_nodes() {
-    let api = FakeApi::start().await;
-    api.put(&namespace("default"));
+    let api = api_with_namespace().await;
     api.put(&node("n1"));
     let leading = Leading::start(&api, "1h");
     api.put::<DaemonSet>(&typed(json!({

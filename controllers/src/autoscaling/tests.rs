@@ -16,7 +16,7 @@ use super::behavior::{Bounds, Memory};
 use super::plan::{Decision, Observed, Scale, Usage, plan, rescaled};
 use super::replicas::{Question, Sample, Samples, Target, Tolerance, replicas};
 use crate::common::{Key, pods};
-use crate::testing::at;
+use crate::testing::{at, with};
 
 #[derive(Parser)]
 struct Flags {
@@ -90,13 +90,11 @@ fn what_a_metric_asks_for() {
 }
 
 fn autoscaler(spec: Value, status: Value) -> HorizontalPodAutoscaler {
-    let mut whole = json!({"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}, "minReplicas": 2,
+    let whole = json!({"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}, "minReplicas": 2,
         "maxReplicas": 10, "metrics": [{"type": "Resource", "resource": {"name": "cpu",
             "target": {"type": "Utilization", "averageUtilization": 50}}}]});
-    for (field, value) in spec.as_object().into_iter().flatten() {
-        whole[field] = value.clone();
-    }
-    serde_json::from_value(json!({"metadata": {"name": "web", "namespace": "default"}, "spec": whole, "status": status})).unwrap()
+    let spec = with(whole, &spec);
+    serde_json::from_value(json!({"metadata": {"name": "web", "namespace": "default"}, "spec": spec, "status": status})).unwrap()
 }
 
 fn observed(replicas: i32, millis: i64) -> Observed {

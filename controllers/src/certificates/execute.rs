@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_api::meta::GroupVersionResource;
-use balsa_client::{DeleteOptions, Error, ListParams};
+use balsa_client::{DeleteOptions, Error, ListParams, Optional as _};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::certificates::v1::{CertificateSigningRequest, CertificateSigningRequestCondition, PodCertificateRequest};
 use serde_json::{Value, json};
@@ -141,10 +141,8 @@ impl Reconciler for Requests {
             }
         };
         let done = if undecided { self.approve(&request, &asked).await } else { self.sign(&request, &asked).await };
-        match done {
-            Err(error) if !error.is_not_found() => Err(error),
-            _ => Ok(None),
-        }
+        done.optional()?;
+        Ok(None)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_client::{Client, Error, Patch};
+use balsa_client::{Client, Error, Optional as _, Patch};
 use k8s_openapi::api::rbac::v1::ClusterRole;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -55,10 +55,7 @@ impl Reconciler for ClusterRoles {
             let Action::SetRules(name, rules) = action;
             let config = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole",
                 "metadata": {"name": name}, "rules": rules});
-            match self.client.patch::<ClusterRole>("", &name, "", Patch::Apply(config), &why).await {
-                Err(error) if error.is_not_found() => {}
-                other => drop(other?),
-            }
+            self.client.patch::<ClusterRole>("", &name, "", Patch::Apply(config), &why).await.optional()?;
         }
         Ok(None)
     }

@@ -1,10 +1,14 @@
 //! Owner references: whose an object is, and whether it should be adopted or released.
 
+use std::fmt;
+use std::sync::Arc;
+
 pub use balsa_api::pod::{controller_of, is_controlled_by};
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use serde_json::{Value, json};
 
-use super::selector;
+use super::{pods, selector};
 
 /// An owner, as its objects name it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,6 +75,61 @@ pub fn claim(owner: &Owner, owner_deleting: bool, wanted: &LabelSelector, meta: 
         None if !matching || owner_deleting || meta.deletion_timestamp.is_some() => Claim::Ignore,
         None => Claim::Adopt,
     }
+}
+
+/// Whether the owner controls an object, or selects it while it has no controller.
+pub fn is_own_or_selected(owner_uid: &str, wanted: &LabelSelector, meta: &ObjectMeta) -> bool {
+    match controller_of(meta) {
+        Some(reference) => reference.uid == owner_uid,
+        None => selector::matches(wanted, meta.labels.as_ref()),
+    }
+}
+
+/// A write that puts our reference on a pod, or takes it off.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Transfer {
+    /// Otherwise it releases the pod.
+    pub adopts: bool,
+    /// Name of the pod.
+    pub pod: String,
+    /// The merge patch, with UID and resourceVersion as preconditions.
+    pub patch: Value,
+}
+
+impl Transfer {
+    /// Puts the owner's reference on a pod.
+    pub fn adoption(owner: &Owner, pod: &Pod) -> Self {
+        Self { adopts: true, pod: pods::name(pod).to_owned(), patch: adoption_patch(owner, &pod.metadata) }
+    }
+
+    /// Takes the owner's reference off a pod.
+    pub fn release(owner: &Owner, pod: &Pod) -> Self {
+        Self { adopts: false, pod: pods::name(pod).to_owned(), patch: release_patch(&owner.uid, &pod.metadata) }
+    }
+}
+
+impl fmt::Display for Transfer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", if self.adopts { "adopt" } else { "release" }, self.pod)
+    }
+}
+
+/// The pods that are ours, after adoption; and the writes that make it so.
+pub fn claim_pods(owner: &Owner, all: &[Arc<Pod>], decide: impl Fn(&Pod) -> Claim) -> (Vec<Arc<Pod>>, Vec<Transfer>) {
+    let mut own = Vec::new();
+    let mut transfers = Vec::new();
+    for pod in all {
+        match decide(pod) {
+            Claim::Keep => own.push(pod.clone()),
+            Claim::Adopt => {
+                transfers.push(Transfer::adoption(owner, pod));
+                own.push(pod.clone());
+            }
+            Claim::Release => transfers.push(Transfer::release(owner, pod)),
+            Claim::Ignore => {}
+        }
+    }
+    (own, transfers)
 }
 
 /// A merge patch that replaces the owner references of exactly this version of an object.

@@ -183,11 +183,7 @@ impl Reconciler<Failed> for CronJobs {
             }
         }
         if changed {
-            match self.context.client.update_status(&CronJob { status: Some(status), ..CronJob::clone(&cron) }, &why).await {
-                Ok(written) => self.written.note(&written.metadata),
-                Err(error) if error.is_not_found() => {}
-                Err(error) => return Err(error.into()),
-            }
+            self.written.update_status(&self.context.client, &CronJob { status: Some(status), ..CronJob::clone(&cron) }, &why).await?;
         }
         requeue(failed, plan.requeue_after)
     }

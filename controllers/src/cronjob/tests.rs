@@ -11,23 +11,21 @@ use serde_json::{Value, json};
 
 use super::plan::{Action, Observed, SCHEDULED_AT, plan, wait_after_change};
 use crate::common::time;
+use crate::testing::with;
 
 fn second(text: &str) -> Timestamp {
     text.parse().unwrap()
 }
 
 fn cron(parts: &Value) -> CronJob {
-    let mut spec = json!({
+    let spec = json!({
         "schedule": "0 * * * *", "concurrencyPolicy": "Allow", "suspend": false,
         "successfulJobsHistoryLimit": 1, "failedJobsHistoryLimit": 1,
         "jobTemplate": {"metadata": {"labels": {"app": "tick"}}, "spec": {"template": {}}},
     });
-    for (name, value) in parts.as_object().into_iter().flatten() {
-        spec[name] = value.clone();
-    }
     serde_json::from_value(json!({
         "metadata": {"name": "tick", "namespace": "default", "uid": "uid-tick", "creationTimestamp": "2026-11-23T09:30:00Z"},
-        "spec": spec,
+        "spec": with(spec, parts),
     }))
     .unwrap()
 }

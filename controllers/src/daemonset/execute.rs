@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use balsa_client::informer::Change;
-use balsa_client::{Cause, Error, Patch};
+use balsa_client::{Cause, Error};
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetStatus};
 use k8s_openapi::api::core::v1::Node;
@@ -18,7 +17,6 @@ use crate::common::{Key, owners, selector};
 use crate::runtime::context::cause;
 use crate::runtime::pod_control::owners_of;
 use crate::runtime::revision_control::{self, Outcome};
-use crate::runtime::slow_start::slow_start;
 use crate::runtime::{Context, Failed, PodControl, Reconciler, Workers, Written, requeue, synced};
 
 const WORKERS: usize = 4;
@@ -57,14 +55,10 @@ impl DaemonSets {
         let mut workers = Workers::default();
         let (flights, written, retries) =
             (controller.control.flights.clone(), controller.written.clone(), controller.retries.clone());
-        workers.feed(&context.daemon_sets, move |change| {
-            if let (Some(old), None) = (&change.old, &change.new) {
-                let uid = old.metadata.uid.as_deref().unwrap_or_default();
-                flights.forget(uid);
-                retries.lock().remove(uid);
-                written.forget(&old.metadata);
-            }
-            change.object().map(|set| Key::of(&set.metadata)).into_iter().collect()
+        workers.feed_own(&context.daemon_sets, move |uid, meta| {
+            flights.forget(uid);
+            retries.lock().remove(uid);
+            written.forget(meta);
         });
         let (flights, sets) = (controller.control.flights.clone(), context.daemon_sets.cache());
         workers.feed(&context.pods, move |change| {
@@ -92,35 +86,17 @@ impl DaemonSets {
         let wanted = set.spec.selector.clone();
         let (own, creates_in_flight, deletes_in_flight) = self.control.observe(namespace, uid, &wanted, now).await?;
         let mut revisions = self.context.controller_revisions.cache().by_namespace(namespace);
-        revisions.retain(|revision| match owners::controller_of(&revision.metadata) {
-            Some(reference) => reference.uid == uid,
-            None => selector::matches(&wanted, revision.metadata.labels.as_ref()),
-        });
+        revisions.retain(|revision| owners::is_own_or_selected(uid, &wanted, &revision.metadata));
         let retries = self.retries.lock().get(uid).cloned().unwrap_or_default();
         let nodes = self.context.nodes.cache().list();
         Ok(Observed { nodes, pods: own, revisions, creates_in_flight, deletes_in_flight, retries })
     }
 
     async fn act(&self, set: &DaemonSet, action: Action, why: &Cause) -> Result<Outcome, Error> {
-        let namespace = set.metadata.namespace.as_deref().unwrap_or_default();
         match action {
             Action::Revision(write) => return revision_control::write(&self.context, set, &write, why).await,
-            Action::Adopt { pod, patch } => self.control.adopt(set, &pod, patch, why).await?,
-            Action::Release { pod, patch } => self.control.patch(namespace, &pod, Patch::Merge(patch), why).await?,
-            Action::Create(pods) => {
-                let next = AtomicUsize::new(0);
-                let create = || async {
-                    match pods.get(next.fetch_add(1, Ordering::Relaxed)) {
-                        Some(pod) => self.control.create(set, pod, why).await,
-                        None => Ok(()),
-                    }
-                };
-                let (_, failure) = slow_start(pods.len(), create).await;
-                // The namespace controller removes us in a moment.
-                if let Some(error) = failure.filter(|error| !error.is_namespace_terminating()) {
-                    return Err(error);
-                }
-            }
+            Action::Transfer(transfer) => self.control.transfer(set, transfer, why).await?,
+            Action::Create(pods) => self.control.create_all(set, &pods, why).await?,
             Action::Delete { pod, uid } => self.control.delete(set, &pod, &uid, why).await?,
             Action::Note(note) => self.context.note(set, &note),
         }
@@ -149,7 +125,7 @@ impl Reconciler<Failed> for DaemonSets {
         let mut failed = None;
         for action in std::mem::take(&mut decision.plan.actions) {
             tracing::debug!(%action);
-            let adopts = matches!(action, Action::Adopt { .. });
+            let adopts = matches!(&action, Action::Transfer(transfer) if transfer.adopts);
             match self.act(&set, action, &why).await {
                 Ok(Outcome::Done) => {}
                 Ok(Outcome::Collision) => {

@@ -11,13 +11,12 @@ use balsa_api::pod::{Round, scaled_count};
 use k8s_openapi::api::apps::v1::{ControllerRevision, DaemonSet, DaemonSetSpec, DaemonSetStatus};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::jiff::Timestamp;
-use serde_json::Value;
 
 use super::status::{self, Placed};
 use super::{fit, rolling};
 use crate::common::history::{self, Write};
 use crate::common::in_flight::LOOK_AFTER;
-use crate::common::owners::{self, Claim, Owner};
+use crate::common::owners::{self, Owner, Transfer};
 use crate::common::{Note, Plan, hash, pods, selector, time};
 
 /// Most pods that one round creates, and that it deletes.
@@ -70,20 +69,8 @@ pub struct Observed {
 pub enum Action {
     /// A revision.
     Revision(Write),
-    /// Put our reference on a pod.
-    Adopt {
-        /// Name of the pod.
-        pod: String,
-        /// The merge patch, with UID and resourceVersion as preconditions.
-        patch: Value,
-    },
-    /// Take our reference off a pod that no longer matches.
-    Release {
-        /// Name of the pod.
-        pod: String,
-        /// The merge patch, with UID and resourceVersion as preconditions.
-        patch: Value,
-    },
+    /// Adopt or release a pod.
+    Transfer(Transfer),
     /// Create these, in batches that grow while they succeed.
     Create(Vec<Pod>),
     /// Delete a pod.
@@ -101,8 +88,7 @@ impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Revision(write) => write.fmt(f),
-            Self::Adopt { pod, .. } => write!(f, "adopt {pod}"),
-            Self::Release { pod, .. } => write!(f, "release {pod}"),
+            Self::Transfer(transfer) => transfer.fmt(f),
             Self::Create(pods) => {
                 let nodes: Vec<&str> = pods.iter().filter_map(fit::node_of).collect();
                 write!(f, "create for {}", nodes.join(" "))
@@ -139,26 +125,6 @@ pub fn oldest_first(pods: &mut [Arc<Pod>]) {
         let key = |pod: &Pod| (pods::node(pod).is_empty(), pods::created(pod));
         key(a).cmp(&key(b)).then_with(|| pods::name(a).cmp(pods::name(b)))
     });
-}
-
-/// The pods that are ours, and the writes that make it so.
-fn claim(owner: &Owner, spec: &DaemonSetSpec, observed: &Observed, actions: &mut Vec<Action>) -> Vec<Arc<Pod>> {
-    let mut own = Vec::new();
-    for pod in &observed.pods {
-        let name = pods::name(pod).to_owned();
-        match owners::claim(owner, false, &spec.selector, &pod.metadata) {
-            Claim::Keep => own.push(pod.clone()),
-            Claim::Adopt => {
-                actions.push(Action::Adopt { pod: name, patch: owners::adoption_patch(owner, &pod.metadata) });
-                own.push(pod.clone());
-            }
-            Claim::Release => {
-                actions.push(Action::Release { pod: name, patch: owners::release_patch(&owner.uid, &pod.metadata) });
-            }
-            Claim::Ignore => {}
-        }
-    }
-    own
 }
 
 /// The first loop: every node has what it should have, whatever its revision.
@@ -312,7 +278,9 @@ pub fn plan(set: &DaemonSet, observed: &Observed, now: Timestamp) -> Decision {
         return decision;
     }
     let owner = Owner::of(set);
-    let own = claim(&owner, spec, observed, &mut plan.actions);
+    let decide = |pod: &Pod| owners::claim(&owner, false, &spec.selector, &pod.metadata);
+    let (own, transfers) = owners::claim_pods(&owner, &observed.pods, decide);
+    plan.actions.extend(transfers.into_iter().map(Action::Transfer));
     let hash = revision(set, spec, observed, &own, &mut plan.actions);
     let generation = fit::generation(set);
     let bare = fit::bare(spec, &owner);

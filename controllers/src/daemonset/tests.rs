@@ -5,19 +5,18 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use k8s_openapi::api::apps::v1::{ControllerRevision, DaemonSet};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Node;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::fit::{self, HASH};
 use super::plan::{Action, Observed, plan};
-use crate::common::history::Write;
-use crate::common::in_flight::InFlight;
 use crate::common::{hash, pods, time};
-use crate::testing::{Args, Said, Told, at, gone, in_flight, pod, run_scripts, told};
+use crate::testing::model::{Pods, RevisionNames, fail, ready, store};
+use crate::testing::{Args, Said, Told, at, gone, in_flight, pod, run_scripts, told, with};
 
 fn set(parts: &Value, image: &str) -> DaemonSet {
-    let mut spec = json!({
+    let spec = json!({
         "revisionHistoryLimit": 2,
         "selector": {"matchLabels": {"app": "log"}},
         "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1, "maxSurge": 0}},
@@ -26,11 +25,8 @@ fn set(parts: &Value, image: &str) -> DaemonSet {
             "spec": {"containers": [{"name": "main", "image": image}]},
         },
     });
-    for (name, value) in parts.as_object().into_iter().flatten() {
-        spec[name] = value.clone();
-    }
     serde_json::from_value(json!({
-        "metadata": {"name": "log", "namespace": "default", "uid": "uid-log", "generation": 1}, "spec": spec,
+        "metadata": {"name": "log", "namespace": "default", "uid": "uid-log", "generation": 1}, "spec": with(spec, parts),
     }))
     .unwrap()
 }
@@ -40,22 +36,10 @@ fn node(name: &str, taint: Option<(&str, &str)>) -> Arc<Node> {
     Arc::new(serde_json::from_value(json!({"metadata": {"name": name}, "spec": {"taints": taints}})).unwrap())
 }
 
-/// What a write of a revision leaves behind.
-fn store(revisions: &mut Vec<Arc<ControllerRevision>>, write: &Write) {
-    match write {
-        Write::Create(new) | Write::Renumber(new) => {
-            revisions.retain(|known| known.metadata.name != new.metadata.name);
-            revisions.push(Arc::new(ControllerRevision::clone(new)));
-        }
-        Write::Delete { name, .. } => revisions.retain(|known| known.metadata.name.as_ref() != Some(name)),
-        Write::Adopt { .. } => {}
-    }
-}
-
 struct Story {
     set: DaemonSet,
     observed: Observed,
-    names: Vec<String>,
+    names: RevisionNames,
 }
 
 impl Told for Story {
@@ -99,10 +83,7 @@ impl Told for Story {
                 let mut text = String::new();
                 for action in &decision.plan.actions {
                     if let Action::Revision(write) = action {
-                        store(&mut self.observed.revisions, write);
-                        if let Write::Create(revision) = write {
-                            self.names.push(revision.metadata.name.clone().unwrap_or_default());
-                        }
+                        self.names.store(&mut self.observed.revisions, write);
                     }
                     writeln!(text, "{action}")?;
                 }
@@ -115,9 +96,7 @@ impl Told for Story {
                     writeln!(text, " unavailable={}", count(status.number_unavailable))?;
                     self.set.status = Some(status);
                 }
-                let numbered = self.names.iter().enumerate();
-                let text = numbered.fold(text, |text, (at, name)| text.replace(name, &format!("r{}", at + 1)));
-                return Ok(told(text, decision.plan.requeue_after));
+                return Ok(told(self.names.readable(text), decision.plan.requeue_after));
             }
             other => return Err(format!("no command {other}").into()),
         }
@@ -127,7 +106,7 @@ impl Told for Story {
 
 #[test]
 fn stories() {
-    run_scripts("daemonset", || Story { set: set(&json!({}), "v1"), observed: Observed::default(), names: Vec::new() });
+    run_scripts("daemonset", || Story { set: set(&json!({}), "v1"), observed: Observed::default(), names: RevisionNames::default() });
 }
 
 #[test]
@@ -151,12 +130,9 @@ fn a_changed_set_does_not_wait_to_replace_a_failed_pod() {
 struct Model {
     set: DaemonSet,
     nodes: BTreeMap<String, Arc<Node>>,
-    pods: BTreeMap<String, Arc<Pod>>,
-    cache: BTreeMap<String, Arc<Pod>>,
+    pods: Pods,
     revisions: Vec<Arc<ControllerRevision>>,
-    flight: InFlight,
     retries: BTreeMap<String, super::plan::Retry>,
-    made: usize,
 }
 
 #[derive(Debug, Clone)]
@@ -187,39 +163,27 @@ fn ops() -> impl Strategy<Value = Vec<Op>> {
 }
 
 impl Model {
-    fn pick(&self, index: prop::sample::Index) -> Option<String> {
-        (!self.pods.is_empty()).then(|| self.pods.keys().nth(index.index(self.pods.len())).cloned()).flatten()
-    }
-
-    fn change(&mut self, name: &str, change: impl FnOnce(&mut Pod)) {
-        if let Some(pod) = self.pods.get_mut(name) {
-            change(Arc::make_mut(pod));
-        }
-    }
-
     /// Running pods per node.
     fn crowd(&self) -> BTreeMap<String, usize> {
         let mut crowd = BTreeMap::new();
-        for pod in self.pods.values().filter(|pod| pods::is_active(pod)) {
+        for pod in self.pods.live.values().filter(|pod| pods::is_active(pod)) {
             *crowd.entry(fit::node_of(pod).unwrap_or_default().to_owned()).or_default() += 1;
         }
         crowd
     }
 
     fn serving(&self) -> usize {
-        self.pods.values().filter(|pod| pods::is_active(pod) && pods::is_ready(pod)).count()
+        self.pods.live.values().filter(|pod| pods::is_active(pod) && pods::is_ready(pod)).count()
     }
 
     fn reconcile(&mut self, now: i64, mut budget: usize, most: usize) -> bool {
-        for pod in self.cache.values() {
-            self.flight.seen(pods::uid(pod), pods::is_terminating(pod));
-        }
+        let pods = self.pods.observe();
         let observed = Observed {
             nodes: self.nodes.values().cloned().collect(),
-            pods: self.cache.values().cloned().collect(),
+            pods,
             revisions: self.revisions.clone(),
-            creates_in_flight: self.flight.creates().len(),
-            deletes_in_flight: self.flight.deletes(),
+            creates_in_flight: self.pods.flight.creates().len(),
+            deletes_in_flight: self.pods.flight.deletes(),
             retries: self.retries.clone(),
         };
         let decision = plan(&self.set, &observed, at(now));
@@ -234,20 +198,12 @@ impl Model {
                 Action::Revision(write) => store(&mut self.revisions, &write),
                 Action::Create(new) => {
                     for mut new in new {
-                        let name = format!("log-{}", self.made);
-                        self.made += 1;
-                        new.metadata.uid = Some(format!("uid-{name}"));
-                        new.metadata.name = Some(name.clone());
-                        new.metadata.creation_timestamp = time::api(at(self.made as i64));
-                        new.status = pod(&name).arc().status.clone();
-                        self.flight.created(&format!("uid-{name}"), &name, at(0));
-                        self.pods.insert(name, Arc::new(new));
+                        new.metadata.creation_timestamp = time::api(at(self.pods.made as i64 + 1));
+                        new.status = pod("x").arc().status.clone();
+                        self.pods.create("log", new);
                     }
                 }
-                Action::Delete { pod, uid } => {
-                    self.flight.deleted(&uid, at(0));
-                    self.change(&pod, |pod| pod.metadata.deletion_timestamp = time::api(at(0)));
-                }
+                Action::Delete { pod, uid } => self.pods.delete(&pod, &uid),
                 _ => {}
             }
         }
@@ -263,44 +219,18 @@ impl Model {
     }
 
     fn sync(&mut self) {
-        for uid in self.flight.creates().into_iter().chain(self.flight.deletes()) {
-            if !self.pods.contains_key(&uid["uid-".len()..]) {
-                self.flight.seen(&uid, true);
-            }
-        }
-        self.cache = self.pods.clone();
-    }
-
-    fn ready(&mut self, name: &str) {
-        let ready = pod(name).ready_since(1).arc().status.clone();
-        self.change(name, |pod| if pods::is_active(pod) { pod.status = ready });
+        self.pods.confirm_gone(self.pods.flight.creates().into_iter().chain(self.pods.flight.deletes()).collect());
+        self.pods.cache = self.pods.live.clone();
     }
 
     fn step(&mut self, op: Op, most: usize) {
         match op {
             Op::Plan { failing_after } => drop(self.reconcile(100, failing_after, most)),
             Op::Sync => self.sync(),
-            Op::SyncOne(index) => {
-                if let Some(name) = self.pick(index) {
-                    self.cache.insert(name.clone(), self.pods[&name].clone());
-                }
-            }
-            Op::Ready(index) => {
-                if let Some(name) = self.pick(index) {
-                    self.ready(&name);
-                }
-            }
-            Op::Fail(index) => {
-                let failed = pod("x").phase("Failed").arc().status.clone();
-                if let Some(name) = self.pick(index) {
-                    self.change(&name, |pod| pod.status = failed);
-                }
-            }
-            Op::Vanish(index) => {
-                if let Some(name) = self.pick(index).filter(|name| pods::is_terminating(&self.pods[name])) {
-                    self.pods.remove(&name);
-                }
-            }
+            Op::SyncOne(index) => self.pods.sync_one(index),
+            Op::Ready(index) => self.pods.change_any(index, ready),
+            Op::Fail(index) => self.pods.change_any(index, fail),
+            Op::Vanish(index) => self.pods.vanish(index, pods::is_terminating),
             Op::Image(second) => {
                 let container = &mut self.set.spec.template.spec.as_mut().unwrap().containers[0];
                 container.image = Some(if second { "v2" } else { "v1" }.to_owned());
@@ -312,7 +242,7 @@ impl Model {
                 } else {
                     self.nodes.remove(&name);
                     // The pods of a node that is gone are collected.
-                    self.pods.retain(|_, pod| pods::node(pod) != name);
+                    self.pods.live.retain(|_, pod| pods::node(pod) != name);
                 }
             }
         }
@@ -322,20 +252,13 @@ impl Model {
 fn one_per_node(rolling: Value, most: usize, ops: Vec<Op>) {
     let set = set(&json!({"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": rolling}}), "v1");
     let nodes = ["n0", "n1", "n2"].map(|name| (name.to_owned(), node(name, None))).into();
-    let (pods, cache, retries) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-    let mut model = Model { set, nodes, pods, cache, revisions: Vec::new(), flight: InFlight::default(), retries, made: 0 };
+    let mut model = Model { set, nodes, pods: Pods::default(), revisions: Vec::new(), retries: BTreeMap::new() };
     for op in ops {
         model.step(op, most);
     }
     for round in 0.. {
         assert!(round < 100, "never ends: {:?}", model.set.status);
-        for name in model.pods.keys().cloned().collect::<Vec<_>>() {
-            if pods::is_terminating(&model.pods[&name]) {
-                model.pods.remove(&name);
-            } else {
-                model.ready(&name);
-            }
-        }
+        model.pods.run_all();
         model.sync();
         let serving = model.serving();
         let quiet = model.reconcile(1000 + 1000 * round, usize::MAX, most);

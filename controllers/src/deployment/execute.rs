@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_client::{Cause, DeleteOptions, Error, Patch};
+use balsa_client::{Cause, DeleteOptions, Error, Optional as _, Patch};
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentStatus, ReplicaSet};
 use serde_json::json;
@@ -41,12 +41,7 @@ impl Deployments {
         });
         let mut workers = Workers::default();
         let flights = controller.flights.clone();
-        workers.feed(&context.deployments, move |change| {
-            if let (Some(old), None) = (&change.old, &change.new) {
-                flights.forget(old.metadata.uid.as_deref().unwrap_or_default());
-            }
-            change.object().map(|deployment| Key::of(&deployment.metadata)).into_iter().collect()
-        });
+        workers.feed_own(&context.deployments, move |uid, _| flights.forget(uid));
         let (flights, deployments) = (controller.flights.clone(), context.deployments.cache());
         let written = controller.written.clone();
         workers.feed(&context.replica_sets, move |change| {
@@ -108,10 +103,7 @@ impl Deployments {
                     resource_version: Some(resource_version),
                     ..DeleteOptions::default()
                 };
-                match client.delete::<ReplicaSet>(namespace, &set, options, why).await {
-                    Err(error) if !error.is_not_found() => return Err(error),
-                    _ => {}
-                }
+                client.delete::<ReplicaSet>(namespace, &set, options, why).await.optional()?;
             }
             Action::SetRevision { revision } => {
                 let patch = json!({"metadata": {

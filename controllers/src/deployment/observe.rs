@@ -6,7 +6,7 @@ use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::jiff::Timestamp;
 
 use super::plan::{CreateFailure, Observed};
-use crate::common::{owners, pods, selector};
+use crate::common::{owners, pods};
 use crate::runtime::context::controlled_by;
 use crate::runtime::{Context, Flights};
 
@@ -20,21 +20,11 @@ pub async fn observe(
 ) -> Result<Observed, balsa_client::Error> {
     let namespace = deployment.metadata.namespace.as_deref().unwrap_or_default();
     let uid = deployment.metadata.uid.as_deref().unwrap_or_default();
-    for (set_uid, name) in flights.doubtful(uid, now) {
-        match context.client.get::<ReplicaSet>(namespace, &name).await {
-            Ok(set) if set.metadata.uid.as_deref() == Some(set_uid.as_str()) => {}
-            Ok(_) => flights.confirm(uid, &set_uid, true),
-            Err(error) if error.is_not_found() => flights.confirm(uid, &set_uid, true),
-            Err(error) => return Err(error),
-        }
-    }
+    flights.look_at_doubtful::<ReplicaSet>(&context.client, (namespace, uid), now, |_| true).await?;
     let (created, _) = flights.of(uid, now);
     let wanted = deployment.spec.selector.clone();
     let mut sets: Vec<Arc<ReplicaSet>> = context.replica_sets.cache().by_namespace(namespace);
-    sets.retain(|set| match owners::controller_of(&set.metadata) {
-        Some(reference) => reference.uid == uid,
-        None => selector::matches(&wanted, set.metadata.labels.as_ref()),
-    });
+    sets.retain(|set| owners::is_own_or_selected(uid, &wanted, &set.metadata));
     sets.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
     let seen = |uid: &String| sets.iter().any(|set| set.metadata.uid.as_ref() == Some(uid));
     let create_in_flight = created.iter().any(|uid| !seen(uid));

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_client::{Error, Patch};
+use balsa_client::{Error, Optional as _, Patch};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
@@ -68,10 +68,8 @@ impl Reconciler for StaleDisruption {
         let meta = balsa_client::preconditions(&pod.metadata);
         let patch = Patch::Strategic(json!({"metadata": meta, "status": {"conditions": [condition]}}));
         let why = cause(Self::NAME, "resetting a stale DisruptionTarget condition", &pod.metadata);
-        match self.context.client.patch::<Pod>(&key.namespace, &key.name, "status", patch, &why).await {
-            Err(error) if !error.is_not_found() => Err(error),
-            _ => Ok(None),
-        }
+        self.context.client.patch::<Pod>(&key.namespace, &key.name, "status", patch, &why).await.optional()?;
+        Ok(None)
     }
 }
 

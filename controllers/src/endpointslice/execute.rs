@@ -72,12 +72,7 @@ impl EndpointSlices {
         let controller = Arc::new(Self { context: context.clone(), flights: Flights::default(), seen: Mutex::default() });
         let mut workers = Workers::default();
         let flights = controller.flights.clone();
-        workers.feed(&context.services, move |change| {
-            if let (Some(old), None) = (&change.old, &change.new) {
-                flights.forget(old.metadata.uid.as_deref().unwrap_or_default());
-            }
-            change.object().map(|service| Key::of(&service.metadata)).into_iter().collect()
-        });
+        workers.feed_own(&context.services, move |uid, _| flights.forget(uid));
         let own = context.clone();
         workers.feed(&context.pods, move |change| services_of_change(&own, change));
         let flights = controller.flights.clone();
@@ -104,15 +99,8 @@ impl EndpointSlices {
     async fn waits(&self, service: &Service) -> Result<bool, Error> {
         let uid = service.metadata.uid.as_deref().unwrap_or_default();
         let now = self.context.now();
-        for (unseen, name) in self.flights.doubtful(uid, now) {
-            let namespace = service.metadata.namespace.as_deref().unwrap_or_default();
-            match self.context.client.get::<EndpointSlice>(namespace, &name).await {
-                Ok(live) if live.metadata.uid.as_deref() == Some(unseen.as_str()) => {}
-                Ok(_) => self.flights.confirm(uid, &unseen, true),
-                Err(error) if error.is_not_found() => self.flights.confirm(uid, &unseen, true),
-                Err(error) => return Err(error),
-            }
-        }
+        let namespace = service.metadata.namespace.as_deref().unwrap_or_default();
+        self.flights.look_at_doubtful::<EndpointSlice>(&self.context.client, (namespace, uid), now, |_| true).await?;
         Ok(!self.flights.of(uid, now).0.is_empty())
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::informer::{Informer, Scope};
 use balsa_client::workqueue::WorkQueue;
-use balsa_client::{Cause, Decode, DeleteOptions, Error, Patch, object_reference};
+use balsa_client::{Cause, Decode, DeleteOptions, Error, Optional as _, Patch, object_reference};
 use balsa_process::task;
 use balsa_routes::sites::{FILE as SITES_FILE, NAME as SITES, Sites};
 use balsa_routes::table::{NAME, NAMESPACE, Table};
@@ -142,10 +142,8 @@ impl Ingresses {
         let others = objects::others(self.keeps_outcomes);
         for (group, plural, object) in [("", "secrets", objects::secret(&Table::default()))].into_iter().chain(others) {
             let options = DeleteOptions { propagation: Some("Background".to_owned()), ..DeleteOptions::default() };
-            match self.context.client.delete_raw(&resource(group, plural), namespace_of(&object), NAME, options, &why).await {
-                Err(error) if !error.is_not_found() => return Err(error),
-                _ => {}
-            }
+            let resource = resource(group, plural);
+            self.context.client.delete_raw(&resource, namespace_of(&object), NAME, options, &why).await.optional()?;
         }
         Ok(())
     }
@@ -266,10 +264,7 @@ impl Ingresses {
                 json!({"metadata": balsa_client::preconditions(&ingress.metadata), "status": {"loadBalancer": {"ingress": wanted}}}),
             );
             let why = cause(Self::NAME, "publishing the ingress proxy's address", &ingress.metadata);
-            match self.context.client.patch::<Ingress>(&key.namespace, &key.name, "status", patch, &why).await {
-                Err(error) if !error.is_not_found() => return Err(error),
-                _ => {}
-            }
+            self.context.client.patch::<Ingress>(&key.namespace, &key.name, "status", patch, &why).await.optional()?;
         }
         Ok(())
     }

@@ -1,7 +1,6 @@
 //! Carries out what `plan` decided about a Job, and runs the controller.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use balsa_client::{Cause, Error, Patch};
@@ -17,7 +16,6 @@ use super::{TRACKING, conditions};
 use crate::common::{Key, Plan, pods, selector};
 use crate::runtime::context::cause;
 use crate::runtime::pod_control::owners_of;
-use crate::runtime::slow_start::slow_start;
 use crate::runtime::{Context, Failed, PodControl, Reconciler, Workers, Written, requeue, synced};
 
 const WORKERS: usize = 8;
@@ -55,14 +53,10 @@ impl Jobs {
         let mut workers = Workers::default();
         let (flights, written, memories) =
             (controller.control.flights.clone(), controller.written.clone(), controller.memories.clone());
-        workers.feed(&context.jobs, move |change| {
-            if let (Some(old), None) = (&change.old, &change.new) {
-                let uid = old.metadata.uid.as_deref().unwrap_or_default();
-                flights.forget(uid);
-                memories.forget(uid);
-                written.forget(&old.metadata);
-            }
-            change.object().map(|job| Key::of(&job.metadata)).into_iter().collect()
+        workers.feed_own(&context.jobs, move |uid, meta| {
+            flights.forget(uid);
+            memories.forget(uid);
+            written.forget(meta);
         });
         let (flights, jobs) = (controller.control.flights.clone(), context.jobs.cache());
         workers.feed(&context.pods, move |change| {
@@ -90,23 +84,10 @@ impl Jobs {
     }
 
     async fn act(&self, job: &Job, action: Action, why: &Cause) -> Result<(), Error> {
-        let namespace = job.metadata.namespace.as_deref().unwrap_or_default();
         match action {
-            Action::Adopt { pod, patch } => self.control.adopt(job, &pod, patch, why).await,
-            Action::Release { pod, patch } => self.control.patch(namespace, &pod, Patch::Merge(patch), why).await,
+            Action::Transfer(transfer) => self.control.transfer(job, transfer, why).await,
             Action::Untrack { pod, uid } => self.untrack(job, &pod, &uid, why).await,
-            Action::Create { pods } => {
-                let next = AtomicUsize::new(0);
-                let create = || async {
-                    match pods.get(next.fetch_add(1, Ordering::Relaxed)) {
-                        Some(pod) => self.control.create(job, pod, why).await,
-                        None => Ok(()),
-                    }
-                };
-                let (_, failure) = slow_start(pods.len(), create).await;
-                // The namespace controller removes us in a moment.
-                failure.filter(|error| !error.is_namespace_terminating()).map_or(Ok(()), Err)
-            }
+            Action::Create { pods } => self.control.create_all(job, &pods, why).await,
             Action::Delete { pod, uid, untrack } => {
                 if untrack {
                     self.untrack(job, &pod, &uid, why).await?;
@@ -184,7 +165,8 @@ impl Reconciler<Failed> for Jobs {
         let mut decision = plan::plan(&job, &observed, now);
         let why = cause(Self::NAME, &decision.plan.cause(), &job.metadata);
         planted!(JobCountsPodTwice, requeue_after_untracking(&mut decision.plan));
-        for adoption in Vec::from_iter(decision.plan.actions.extract_if(.., |action| matches!(action, Action::Adopt { .. }))) {
+        let adopts = |action: &mut Action| matches!(action, Action::Transfer(transfer) if transfer.adopts);
+        for adoption in Vec::from_iter(decision.plan.actions.extract_if(.., adopts)) {
             self.act(&job, adoption, &why).await?;
         }
         let failed = self.act_all(&job, std::mem::take(&mut decision.plan.actions), &why).await;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use k8s_openapi::api::batch::v1::{Job, JobSpec, JobStatus};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::backoff::{self, Backoff};
 use super::conditions::{self, Ending};
@@ -20,7 +20,7 @@ use super::template::{self, failures};
 use super::view::View;
 use super::{TRACKING, count};
 use crate::common::in_flight::LOOK_AFTER;
-use crate::common::owners::{self, Claim, Owner};
+use crate::common::owners::{self, Claim, Owner, Transfer};
 use crate::common::{Note, Plan, pods, time};
 use crate::replicaset::rank;
 
@@ -50,20 +50,8 @@ pub struct Observed {
 /// One write.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
-    /// Put our reference and finalizer on a pod.
-    Adopt {
-        /// Name of the pod.
-        pod: String,
-        /// The merge patch, with UID and resourceVersion as preconditions.
-        patch: Value,
-    },
-    /// Take our reference and finalizer off a pod that no longer matches.
-    Release {
-        /// Name of the pod.
-        pod: String,
-        /// The merge patch, with UID and resourceVersion as preconditions.
-        patch: Value,
-    },
+    /// Put our reference and finalizer on a pod, or take them off one that no longer matches.
+    Transfer(Transfer),
     /// Take the finalizer off a pod that is counted, or need not be.
     Untrack {
         /// Name of the pod.
@@ -92,8 +80,7 @@ pub enum Action {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Adopt { pod, .. } => write!(f, "adopt {pod}"),
-            Self::Release { pod, .. } => write!(f, "release {pod}"),
+            Self::Transfer(transfer) => transfer.fmt(f),
             Self::Untrack { pod, .. } => write!(f, "untrack {pod}"),
             Self::Create { pods } => {
                 let names: Vec<&str> = pods.iter().filter_map(|pod| pod.metadata.generate_name.as_deref()).collect();
@@ -132,18 +119,18 @@ fn claim(job: &Job, spec: &JobSpec, observed: &Observed, actions: &mut Vec<Actio
         match owners::claim(&owner, deleting, &selector, &pod.metadata) {
             Claim::Keep => own.push(pod.clone()),
             Claim::Adopt => {
-                let mut patch = owners::adoption_patch(&owner, &pod.metadata);
+                let mut adoption = Transfer::adoption(&owner, pod);
                 let finalizers: Vec<String> = others().chain([TRACKING.to_owned()]).collect();
-                patch["metadata"]["finalizers"] = json!(finalizers);
-                actions.push(Action::Adopt { pod: pods::name(pod).to_owned(), patch });
+                adoption.patch["metadata"]["finalizers"] = json!(finalizers);
+                actions.push(Action::Transfer(adoption));
                 let mut adopted = Pod::clone(pod);
                 adopted.metadata.finalizers = Some(finalizers);
                 own.push(Arc::new(adopted));
             }
             Claim::Release => {
-                let mut patch = owners::release_patch(&owner.uid, &pod.metadata);
-                patch["metadata"]["finalizers"] = json!(others().collect::<Vec<String>>());
-                actions.push(Action::Release { pod: pods::name(pod).to_owned(), patch });
+                let mut release = Transfer::release(&owner, pod);
+                release.patch["metadata"]["finalizers"] = json!(others().collect::<Vec<String>>());
+                actions.push(Action::Transfer(release));
             }
             Claim::Ignore => {}
         }

@@ -1,6 +1,6 @@
 //! The Job planner in scripts, and against any interleaving of stale caches, failures and restarts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -16,28 +16,21 @@ use super::template::INDEX;
 use super::view::has_finalizer;
 use crate::common::in_flight::InFlight;
 use crate::common::{pods, time};
-use crate::testing::{Args, Said, Told, at, gone, in_flight, pod, run_scripts, told};
+use crate::testing::model::{Pods, terminate};
+use crate::testing::{Args, Said, Told, at, gone, in_flight, pod, run_scripts, told, with};
 
 fn job(spec: Value) -> Job {
-    let mut job: Job = serde_json::from_value(json!({
-        "metadata": {"name": "work", "namespace": "default", "uid": "uid-work", "generation": 1},
-        "spec": {
-            "parallelism": 1, "backoffLimit": 6, "completionMode": "NonIndexed", "suspend": false,
-            "podReplacementPolicy": "TerminatingOrFailed",
-            "selector": {"matchLabels": {"app": "work"}},
-            "template": {
-                "metadata": {"labels": {"app": "work"}},
-                "spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "work"}]},
-            },
+    let usual = json!({
+        "parallelism": 1, "backoffLimit": 6, "completionMode": "NonIndexed", "suspend": false,
+        "podReplacementPolicy": "TerminatingOrFailed",
+        "selector": {"matchLabels": {"app": "work"}},
+        "template": {
+            "metadata": {"labels": {"app": "work"}},
+            "spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "work"}]},
         },
-    }))
-    .unwrap();
-    let mut whole = serde_json::to_value(&job.spec).unwrap();
-    for (name, value) in spec.as_object().unwrap() {
-        whole[name] = value.clone();
-    }
-    job.spec = serde_json::from_value(whole).unwrap();
-    job
+    });
+    let metadata = json!({"name": "work", "namespace": "default", "uid": "uid-work", "generation": 1});
+    serde_json::from_value(json!({"metadata": metadata, "spec": with(usual, &spec)})).unwrap()
 }
 
 fn shown(status: &JobStatus) -> String {
@@ -180,11 +173,8 @@ fn a_job_is_resumed_although_its_pod_is_refused() {
 struct Model {
     truth: Job,
     job: Job,
-    pods: BTreeMap<String, Arc<Pod>>,
-    cache: BTreeMap<String, Arc<Pod>>,
-    flight: InFlight,
+    pods: Pods,
     released: BTreeSet<String>,
-    created: usize,
     /// Pods that lost their finalizer because they were done with.
     let_go: i32,
     revision: u64,
@@ -225,8 +215,7 @@ fn ops() -> impl Strategy<Value = Vec<Op>> {
 
 impl Model {
     fn new(job: Job) -> Self {
-        let (pods, cache, released) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        let mut model = Self { truth: job.clone(), job, pods, cache, flight: InFlight::default(), released, created: 0, let_go: 0, revision: 0 };
+        let mut model = Self { truth: job.clone(), job, pods: Pods::default(), released: BTreeSet::new(), let_go: 0, revision: 0 };
         model.touch();
         model.job = model.truth.clone();
         model
@@ -243,20 +232,18 @@ impl Model {
     }
 
     fn change(&mut self, name: &str, change: impl FnOnce(&mut Pod)) {
-        let Some(pod) = self.pods.get_mut(name) else { return };
-        change(Arc::make_mut(pod));
-        let pod = pod.clone();
-        if pods::is_terminating(&pod) && pods::is_finished(&pod) && !has_finalizer(&pod) {
-            self.pods.remove(name);
+        self.pods.change(name, change);
+        if self.pods.live.get(name).is_some_and(|pod| pods::is_terminating(pod) && pods::is_finished(pod) && !has_finalizer(pod)) {
+            self.pods.live.remove(name);
         }
     }
 
     fn active(&self) -> Vec<&Arc<Pod>> {
-        self.pods.values().filter(|pod| pods::is_active(pod)).collect()
+        self.pods.live.values().filter(|pod| pods::is_active(pod)).collect()
     }
 
     fn untrack(&mut self, name: &str, counted: bool) {
-        let tracked = self.pods.get(name).is_some_and(|pod| has_finalizer(pod));
+        let tracked = self.pods.live.get(name).is_some_and(|pod| has_finalizer(pod));
         self.change(name, |pod| pod.metadata.finalizers = None);
         self.released.insert(format!("uid-{name}"));
         self.let_go += i32::from(tracked && counted);
@@ -268,49 +255,38 @@ impl Model {
         }
         *budget -= 1;
         match action {
-            Action::Create { pods: new } => {
-                for mut pod in new {
-                    let name = format!("work-{}", self.created);
-                    self.created += 1;
-                    pod.metadata.uid = Some(format!("uid-{name}"));
-                    pod.metadata.name = Some(name.clone());
-                    self.flight.created(&format!("uid-{name}"), &name, at(0));
-                    self.pods.insert(name, Arc::new(pod));
-                }
-            }
+            Action::Create { pods: new } => new.into_iter().for_each(|pod| self.pods.create("work", pod)),
             Action::Delete { pod, uid, untrack } => {
                 if untrack {
                     self.untrack(&pod, false);
                 }
-                self.flight.deleted(&uid, at(0));
-                self.change(&pod, |pod| pod.metadata.deletion_timestamp = time::api(at(0)));
+                self.pods.flight.deleted(&uid, at(0));
+                self.change(&pod, terminate);
             }
             Action::Untrack { pod, .. } => self.untrack(&pod, true),
-            Action::Adopt { .. } | Action::Release { .. } | Action::Note(_) => {}
+            Action::Transfer(_) | Action::Note(_) => {}
         }
         true
     }
 
     fn observed(&mut self) -> Observed {
-        for pod in self.cache.values() {
-            self.flight.seen(pods::uid(pod), pods::is_terminating(pod));
-        }
+        let pods = self.pods.observe();
         let lists = self.job.status.as_ref().and_then(|status| status.uncounted_terminated_pods.clone()).unwrap_or_default();
         let listed: BTreeSet<String> = lists.succeeded.into_iter().chain(lists.failed).flatten().collect();
         // What a list names and the cache does not have is looked at live.
         for uid in &listed {
             let name = &uid["uid-".len()..];
-            if !self.cache.contains_key(name) && !self.pods.get(name).is_some_and(|pod| has_finalizer(pod)) {
+            if !self.pods.cache.contains_key(name) && !self.pods.live.get(name).is_some_and(|pod| has_finalizer(pod)) {
                 self.released.insert(uid.clone());
             }
         }
-        let cache = &self.cache;
+        let cache = &self.pods.cache;
         self.released.retain(|uid| listed.contains(uid) || cache.get(&uid["uid-".len()..]).is_some_and(|pod| has_finalizer(pod)));
-        let creates = self.flight.creates().into_iter().filter(|uid| !self.cache.contains_key(&uid["uid-".len()..])).count();
+        let creates = self.pods.flight.creates().into_iter().filter(|uid| !self.pods.cache.contains_key(&uid["uid-".len()..])).count();
         Observed {
-            pods: self.cache.values().cloned().collect(),
+            pods,
             creates_in_flight: creates,
-            deletes_in_flight: self.flight.deletes(),
+            deletes_in_flight: self.pods.flight.deletes(),
             released: self.released.clone(),
             ..Observed::default()
         }
@@ -351,26 +327,8 @@ impl Model {
         busy
     }
 
-    fn sync_pods(&mut self) {
-        for (name, pod) in &self.cache {
-            if !self.pods.contains_key(name) {
-                self.flight.seen(pods::uid(pod), true);
-            }
-        }
-        let gone: Vec<String> =
-            self.flight.creates().into_iter().filter(|uid| !self.pods.contains_key(&uid["uid-".len()..])).collect();
-        for uid in gone {
-            self.flight.seen(&uid, true);
-        }
-        self.cache = self.pods.clone();
-    }
-
-    fn pick(&self, index: prop::sample::Index) -> Option<String> {
-        (!self.pods.is_empty()).then(|| self.pods.keys().nth(index.index(self.pods.len())).cloned()).flatten()
-    }
-
     fn end(&mut self, index: prop::sample::Index, phase: &str) {
-        if let Some(name) = self.pick(index) {
+        if let Some(name) = self.pods.pick(index) {
             self.change(&name, |pod| {
                 if !pods::is_finished(pod) {
                     pod.status.get_or_insert_default().phase = Some(phase.to_owned());
@@ -384,36 +342,25 @@ impl Model {
             Op::Plan { failing_after } => {
                 self.reconcile(failing_after, 100);
             }
-            Op::SyncPods => self.sync_pods(),
-            Op::SyncOne(index) => {
-                if let Some(name) = self.pick(index) {
-                    self.cache.insert(name.clone(), self.pods[&name].clone());
-                }
-            }
+            Op::SyncPods => self.pods.sync(),
+            Op::SyncOne(index) => self.pods.sync_one(index),
             Op::SyncJob => self.job = self.truth.clone(),
             Op::Succeed(index) => self.end(index, "Succeeded"),
             Op::Fail(index) => self.end(index, "Failed"),
             Op::Delete(index) => {
-                if let Some(name) = self.pick(index) {
-                    self.change(&name, |pod| pod.metadata.deletion_timestamp = time::api(at(0)));
+                if let Some(name) = self.pods.pick(index) {
+                    self.change(&name, terminate);
                 }
             }
             // A terminating pod goes when nothing holds it.
-            Op::Vanish(index) => {
-                if let Some(name) = self.pick(index)
-                    && pods::is_terminating(&self.pods[&name])
-                    && !has_finalizer(&self.pods[&name])
-                {
-                    self.pods.remove(&name);
-                }
-            }
+            Op::Vanish(index) => self.pods.vanish(index, |pod| pods::is_terminating(pod) && !has_finalizer(pod)),
             Op::Suspend(suspend) => self.spec(|spec| spec.suspend = Some(suspend)),
             Op::Parallelism(count) => self.spec(|spec| spec.parallelism = Some(count)),
             // Another copy takes over: it has read everything live.
             Op::Restart => {
-                self.flight = InFlight::default();
+                self.pods.flight = InFlight::default();
                 self.released.clear();
-                self.cache = self.pods.clone();
+                self.pods.cache = self.pods.live.clone();
                 self.job = self.truth.clone();
             }
         }
@@ -427,11 +374,11 @@ impl Model {
         });
         for round in 0.. {
             assert!(round < 200, "never ends: {}", shown(self.truth.status.as_ref().unwrap()));
-            self.sync_pods();
+            self.pods.sync();
             self.job = self.truth.clone();
             let busy = self.reconcile(usize::MAX, 1_000_000 + round);
-            for name in self.pods.keys().cloned().collect::<Vec<_>>() {
-                let going = self.pods.get(&name).is_some_and(|pod| pods::is_terminating(pod));
+            for name in self.pods.live.keys().cloned().collect::<Vec<_>>() {
+                let going = self.pods.live.get(&name).is_some_and(|pod| pods::is_terminating(pod));
                 let phase = if going { "Failed" } else { "Succeeded" };
                 self.change(&name, |pod| {
                     if !pods::is_finished(pod) {
@@ -453,7 +400,7 @@ fn never_twice_never_lost(spec: Value, ops: Vec<Op>) {
     }
     model.settle();
     let status = model.truth.status.clone().unwrap();
-    assert!(model.pods.values().all(|pod| !has_finalizer(pod)), "a pod was forgotten");
+    assert!(model.pods.live.values().all(|pod| !has_finalizer(pod)), "a pod was forgotten");
     let lists = status.uncounted_terminated_pods.clone().unwrap_or_default();
     assert_eq!((lists.succeeded, lists.failed), (None, None));
     if status.completed_indexes.is_none() {

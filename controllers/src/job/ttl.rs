@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_client::{DeleteOptions, Error};
+use balsa_client::{DeleteOptions, Error, Optional as _};
 use balsa_process::planted;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::jiff::Timestamp;
@@ -59,10 +59,7 @@ impl Reconciler for FinishedJobs {
             Some(_) => {}
         }
         // Its time to live may have been changed meanwhile.
-        let live: Job = match self.context.client.get(&key.namespace, &key.name).await {
-            Err(error) if error.is_not_found() => return Ok(None),
-            found => found?,
-        };
+        let Some(live) = self.context.client.get::<Job>(&key.namespace, &key.name).await.optional()? else { return Ok(None) };
         if time_left(&live, self.context.now()).is_none_or(|left| !left.is_zero()) {
             return Ok(Some(Duration::from_secs(1)));
         }
@@ -73,9 +70,7 @@ impl Reconciler for FinishedJobs {
             ..DeleteOptions::default()
         };
         let why = cause(Self::NAME, "ttlSecondsAfterFinished expired", &live.metadata);
-        match self.context.client.delete::<Job>(&key.namespace, &key.name, options, &why).await {
-            Err(error) if !error.is_not_found() => Err(error),
-            _ => Ok(None),
-        }
+        self.context.client.delete::<Job>(&key.namespace, &key.name, options, &why).await.optional()?;
+        Ok(None)
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use balsa_api::cidr::Cidr;
 use balsa_api::load_balancer::{is_eligible, is_local, is_ours, ranges};
-use balsa_client::{Error, Patch};
+use balsa_client::{Error, Optional as _, Patch};
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -138,15 +138,8 @@ impl Reconciler for LoadBalancers {
                     let metadata = json!({"uid": uid, "resourceVersion": service.metadata.resource_version});
                     let patch = json!({"metadata": metadata, "status": {"loadBalancer": {"ingress": ingress}}});
                     let why = cause(Self::NAME, &reasons, &service.metadata);
-                    match self
-                        .context
-                        .client
-                        .patch::<Service>(&key.namespace, &key.name, "status", Patch::Merge(patch), &why)
-                        .await
-                    {
-                        Err(error) if !error.is_not_found() => return Err(error),
-                        _ => {}
-                    }
+                    let client = &self.context.client;
+                    client.patch::<Service>(&key.namespace, &key.name, "status", Patch::Merge(patch), &why).await.optional()?;
                 }
                 Action::Note { note, .. } => self.context.note(&*service, &note),
             }
@@ -157,18 +150,13 @@ impl Reconciler for LoadBalancers {
 
 #[cfg(test)]
 mod tests {
-    use balsa_client::testing::FakeApi;
 
     use super::*;
-    use crate::cluster_tests::{node, shared};
+    use crate::cluster_tests::two_nodes;
 
     #[tokio::test]
     async fn the_pause_after_a_scan_counts_all_nodes() {
-        let api = FakeApi::start().await;
-        api.put(&node("a"));
-        api.put(&node("b"));
-        let (context, _stop) = shared(&api);
-        context.nodes.synced().await;
+        let (_api, context, _stop) = two_nodes().await;
         let controller = LoadBalancers { context, follows_endpoints: Arc::default() };
         assert_eq!(controller.objects_scanned(), 2);
     }

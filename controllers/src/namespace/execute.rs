@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_client::{Cause, DeleteOptions, Error};
+use balsa_client::{Cause, DeleteOptions, Error, Optional as _};
 use futures::{StreamExt as _, stream};
 use k8s_openapi::api::core::v1::Namespace;
 use tokio_util::sync::CancellationToken;
@@ -53,10 +53,8 @@ impl Namespaces {
         let finalizers = &mut namespace.spec.get_or_insert_default().finalizers;
         let rest: Vec<String> = finalizers.take().into_iter().flatten().filter(|name| name != plan::FINALIZER).collect();
         *finalizers = Some(rest);
-        match self.context.client.update_subresource(&namespace, "finalize", why).await {
-            Err(error) if !error.is_not_found() => Err(error),
-            _ => Ok(()),
-        }
+        self.context.client.update_subresource(&namespace, "finalize", why).await.optional()?;
+        Ok(())
     }
 }
 
@@ -65,11 +63,7 @@ impl Reconciler for Namespaces {
     const NAME: &'static str = "namespace";
 
     async fn reconcile(&self, name: &String) -> Result<Option<Duration>, Error> {
-        let mut namespace: Namespace = match self.context.client.get("", name).await {
-            Ok(namespace) => namespace,
-            Err(error) if error.is_not_found() => return Ok(None),
-            Err(error) => return Err(error),
-        };
+        let Some(mut namespace) = self.context.client.get::<Namespace>("", name).await.optional()? else { return Ok(None) };
         if namespace.metadata.deletion_timestamp.is_none() {
             return Ok(None);
         }

@@ -88,15 +88,11 @@ mod tests {
     use balsa_client::testing::FakeApi;
 
     use super::*;
-    use crate::cluster_tests::{node, shared};
+    use crate::cluster_tests::{node, shared, two_nodes};
 
     #[tokio::test]
     async fn the_pause_after_a_scan_counts_all_nodes() {
-        let api = FakeApi::start().await;
-        api.put(&node("a"));
-        api.put(&node("b"));
-        let (context, _stop) = shared(&api);
-        context.nodes.synced().await;
+        let (_api, context, _stop) = two_nodes().await;
         let cluster = "10.244.0.0/16".parse().unwrap();
         let ipam = NodeIpam { context, cluster, in_flight: tokio::sync::Mutex::default() };
         assert_eq!(ipam.objects_scanned(), 2);

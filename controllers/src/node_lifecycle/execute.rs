@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_client::{Cause, DeleteOptions, Error, Patch};
+use balsa_client::{Cause, DeleteOptions, Error, Optional as _, Patch};
 use balsa_process::lock::Mutex;
 use balsa_process::planted;
 use futures::{StreamExt as _, stream};
@@ -138,10 +138,8 @@ impl NodeLifecycle {
                 let patch = json!({"metadata": {"uid": uid, "resourceVersion": version}, "status": {"conditions": [{
                     "type": "Ready", "status": "False", "lastTransitionTime": time::api(self.context.now()),
                 }]}});
-                match client.patch::<Pod>(&namespace, &pod, "status", Patch::Strategic(patch), why).await {
-                    Ok(pod) => self.context.note(&pod, &Note::warning("NodeNotReady", "Node is not ready")),
-                    Err(error) if error.is_not_found() => {}
-                    Err(error) => return Err(error),
+                if let Some(pod) = client.patch::<Pod>(&namespace, &pod, "status", Patch::Strategic(patch), why).await.optional()? {
+                    self.context.note(&pod, &Note::warning("NodeNotReady", "Node is not ready"));
                 }
             }
             Action::Note(note) => self.context.note_reference(&node_reference(name, node.metadata.uid.clone()), &note),
@@ -331,19 +329,14 @@ impl Reconciler for TaintEviction {
 
 #[cfg(test)]
 mod tests {
-    use balsa_client::testing::FakeApi;
     use clap::{Args as _, FromArgMatches as _};
 
     use super::*;
-    use crate::cluster_tests::{node, shared};
+    use crate::cluster_tests::two_nodes;
 
     #[tokio::test]
     async fn the_pause_after_a_scan_counts_all_nodes() {
-        let api = FakeApi::start().await;
-        api.put(&node("a"));
-        api.put(&node("b"));
-        let (context, _stop) = shared(&api);
-        context.nodes.synced().await;
+        let (_api, context, _stop) = two_nodes().await;
         let no_flags = Settings::augment_args(clap::Command::new("test")).get_matches_from(["test"]);
         let settings = Settings::from_arg_matches(&no_flags).unwrap();
         let grace = Grace { running: PERIOD, starting: PERIOD };

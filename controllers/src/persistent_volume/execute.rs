@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use balsa_api::builtin_storage::{self, HELD, REMOVE};
 use balsa_client::informer::{Change, key_of};
-use balsa_client::{Cause, DeleteOptions, Error, Patch};
+use balsa_client::{Cause, DeleteOptions, Error, Optional as _, Patch};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::{CSINode, StorageClass};
 use serde_json::json;
@@ -203,10 +203,7 @@ impl PersistentVolumes {
                     self.writes.volumes.gone(&object);
                 };
                 let options = DeleteOptions { uid: Some(uid.clone()), ..DeleteOptions::default() };
-                match client.delete::<PersistentVolume>("", &name, options, why).await {
-                    Err(error) if !error.is_not_found() => return Err(error),
-                    _ => {}
-                }
+                client.delete::<PersistentVolume>("", &name, options, why).await.optional()?;
                 match client.get::<PersistentVolume>("", &name).await {
                     // Somebody's finalizer holds it.
                     Ok(left) if left.metadata.uid.as_ref() == Some(&uid) => self.writes.volumes.wrote(left),
@@ -253,10 +250,7 @@ impl PersistentVolumes {
     /// Tells node agents, through their CSINodes, which data is to go. What is gone already is not asked for again.
     async fn ask_removal(&self, handle: &str, nodes: &[String], why: &Cause) -> Result<(), Error> {
         for node in nodes {
-            let live = match self.context.client.get::<CSINode>("", node).await {
-                Err(error) if error.is_not_found() => continue,
-                live => live?,
-            };
+            let Some(live) = self.context.client.get::<CSINode>("", node).await.optional()? else { continue };
             let asked = observe::handles(&live, REMOVE);
             let held = observe::handles(&live, HELD);
             let mut wanted: std::collections::BTreeSet<String> = asked.intersection(&held).cloned().collect();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use balsa_api::classes::{DEFAULT_STORAGE, is_default, preferred};
 use balsa_api::builtin_storage::{self, HELD, NODE_ATTRIBUTE, NODE_LOCAL, PRESENT};
 use balsa_client::informer::key_of;
-use balsa_client::{Error, ListParams};
+use balsa_client::{Error, ListParams, Optional as _};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::{CSINode, StorageClass};
 
@@ -119,11 +119,7 @@ pub fn to_mark(context: &Context, node: &str) -> Vec<Arc<PersistentVolume>> {
 }
 
 async fn live_claim(context: &Context, namespace: &str, name: &str) -> Result<Option<PersistentVolumeClaim>, Error> {
-    match context.client.get::<PersistentVolumeClaim>(namespace, name).await {
-        Ok(claim) => Ok(Some(claim)),
-        Err(error) if error.is_not_found() => Ok(None),
-        Err(error) => Err(error),
-    }
+    context.client.get::<PersistentVolumeClaim>(namespace, name).await.optional()
 }
 
 /// Nodes that say that they have data of a built-in volume. A node that is gone has taken its data with it.

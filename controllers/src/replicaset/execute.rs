@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::informer::Informer;
-use balsa_client::{Cause, Error, Object, Patch};
+use balsa_client::{Cause, Error, Object, Optional as _};
 use balsa_process::lock::Mutex;
 use balsa_process::planted;
 use k8s_openapi::api::apps::v1::{ReplicaSet, ReplicaSetStatus};
@@ -105,12 +105,7 @@ impl<F: Flavour> Controller<F> {
             flavour: std::marker::PhantomData,
         });
         let flights = controller.control.flights.clone();
-        workers.feed(&informer, move |change| {
-            if let (Some(old), None) = (&change.old, &change.new) {
-                flights.forget(old.metadata().uid.as_deref().unwrap_or_default());
-            }
-            change.object().map(|set| Key::of(set.metadata())).into_iter().collect()
-        });
+        workers.feed_own(&informer, move |uid, _| flights.forget(uid));
         let (flights, sets) = (controller.control.flights.clone(), informer.cache());
         workers.feed(&context.pods, move |change| {
             owners_of(change, F::Set::KIND, &flights, |namespace, pod| {
@@ -123,15 +118,9 @@ impl<F: Flavour> Controller<F> {
         workers.run(controller, WORKERS, &context.metrics, &stop).await;
     }
 
-    async fn act(&self, set: &F::Set, desired: &Desired, action: Action, why: &Cause) -> Result<(), (&'static str, Error)> {
+    async fn act(&self, set: &F::Set, action: Action, why: &Cause) -> Result<(), (&'static str, Error)> {
         match action {
-            Action::Adopt { pod, patch } => {
-                self.control.adopt(set, &pod, patch, why).await.map_err(|error| ("Adopt", error))
-            }
-            Action::Release { pod, patch } => {
-                let patched = self.control.patch(&desired.owner.namespace, &pod, Patch::Merge(patch), why).await;
-                patched.map_err(|error| ("Release", error))
-            }
+            Action::Transfer(transfer) => self.control.transfer(set, transfer, why).await.map_err(|error| ("Transfer", error)),
             Action::Create { pod, count } => {
                 let (_, failure) = slow_start(count, || self.control.create(set, &pod, why)).await;
                 // The namespace controller removes us in a moment.
@@ -150,11 +139,8 @@ impl<F: Flavour> Controller<F> {
         if written == *set {
             return Ok(());
         }
-        match self.context.client.update_status(&written, why).await {
-            Ok(_) => Ok(()),
-            Err(error) if error.is_not_found() => Ok(()),
-            Err(error) => Err(error),
-        }
+        self.context.client.update_status(&written, why).await.optional()?;
+        Ok(())
     }
 }
 
@@ -175,8 +161,8 @@ impl<F: Flavour> Reconciler<Failed> for Controller<F> {
         let mut failed = None;
         for action in std::mem::take(&mut plan.actions) {
             tracing::debug!(controller = F::NAME, %key, %action);
-            let adopts = matches!(action, Action::Adopt { .. });
-            match self.act(&set, &desired, action, &why).await {
+            let adopts = matches!(&action, Action::Transfer(transfer) if transfer.adopts);
+            match self.act(&set, action, &why).await {
                 Err((_, error)) if adopts => return Err(error.into()),
                 done => failed = failed.or(done.err()),
             }

@@ -11,11 +11,10 @@ use k8s_openapi::api::apps::v1::ReplicaSetStatus;
 use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
-use serde_json::Value;
 
 use super::{rank, status};
 use crate::common::in_flight::LOOK_AFTER;
-use crate::common::owners::{self, Claim, Owner};
+use crate::common::owners::{self, Claim, Owner, Transfer};
 use crate::common::{Plan, pods};
 
 /// Most pods that one round creates or deletes.
@@ -69,20 +68,8 @@ pub struct Observed {
 /// One write.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
-    /// Put our reference on a pod.
-    Adopt {
-        /// Name of the pod.
-        pod: String,
-        /// The merge patch, with UID and resourceVersion as preconditions.
-        patch: Value,
-    },
-    /// Take our reference off a pod.
-    Release {
-        /// Name of the pod.
-        pod: String,
-        /// The merge patch, with UID and resourceVersion as preconditions.
-        patch: Value,
-    },
+    /// Adopt or release a pod.
+    Transfer(Transfer),
     /// Create this pod so many times, in batches that grow while they succeed.
     Create {
         /// The whole object.
@@ -102,8 +89,7 @@ pub enum Action {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Adopt { pod, .. } => write!(f, "adopt {pod}"),
-            Self::Release { pod, .. } => write!(f, "release {pod}"),
+            Self::Transfer(transfer) => transfer.fmt(f),
             Self::Create { pod, count } => {
                 write!(f, "create {count} of {}", pod.metadata.generate_name.as_deref().unwrap_or_default())
             }
@@ -130,33 +116,20 @@ pub fn pod_from_template(template: &PodTemplateSpec, owner: &Owner) -> Pod {
     }
 }
 
-/// The pods that are ours, after adoption; and the writes that make it so.
-fn claim(desired: &Desired, observed: &Observed, actions: &mut Vec<Action>) -> Vec<Arc<Pod>> {
-    let mut own = Vec::new();
-    for pod in &observed.pods {
-        let name = pods::name(pod).to_owned();
-        match owners::claim(&desired.owner, desired.deleting, &desired.selector, &pod.metadata) {
-            Claim::Keep => own.push(pod.clone()),
-            // A finished orphan is no replica: taking it would only get it deleted with us.
-            Claim::Adopt if pods::is_active(pod) => {
-                let patch = owners::adoption_patch(&desired.owner, &pod.metadata);
-                actions.push(Action::Adopt { pod: name, patch });
-                own.push(pod.clone());
-            }
-            Claim::Release => {
-                let patch = owners::release_patch(&desired.owner.uid, &pod.metadata);
-                actions.push(Action::Release { pod: name, patch });
-            }
-            Claim::Adopt | Claim::Ignore => {}
-        }
+/// What to do about a pod.
+fn claim(desired: &Desired, pod: &Pod) -> Claim {
+    match owners::claim(&desired.owner, desired.deleting, &desired.selector, &pod.metadata) {
+        // A finished orphan is no replica: taking it would only get it deleted with us.
+        Claim::Adopt if !pods::is_active(pod) => Claim::Ignore,
+        claim => claim,
     }
-    own
 }
 
 /// The decision.
 pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan<Action, ReplicaSetStatus> {
     let mut plan = Plan::default();
-    let own = claim(desired, observed, &mut plan.actions);
+    let (own, transfers) = owners::claim_pods(&desired.owner, &observed.pods, |pod| claim(desired, pod));
+    plan.actions.extend(transfers.into_iter().map(Action::Transfer));
     let going = |pod: &Pod| observed.deletes_in_flight.contains(pods::uid(pod));
     let active: Vec<&Arc<Pod>> = own.iter().filter(|pod| pods::is_active(pod) && !going(pod)).collect();
     let present = active.len() + observed.creates_in_flight;

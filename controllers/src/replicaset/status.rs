@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 
 use super::plan::{Desired, Failure, Observed};
+use crate::common::pods::number;
 use crate::common::{pods, selector, time};
 
 /// A status, and when it will have to be counted again although nothing changes.
@@ -16,10 +17,6 @@ pub struct Counted {
     pub status: ReplicaSetStatus,
     /// Until the next pod becomes available.
     pub recheck_after: Option<Duration>,
-}
-
-fn number(count: usize) -> i32 {
-    i32::try_from(count).unwrap_or(i32::MAX)
 }
 
 /// The ReplicaFailure condition follows the last round of writes; the others stay as they are.

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
+use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use proptest::prelude::*;
 
 use super::plan::{Action, Desired, Failure, Observed, plan};
-use crate::common::in_flight::InFlight;
 use crate::common::owners::Owner;
-use crate::common::{pods, selector, time};
+use crate::common::{pods, selector};
+use crate::testing::model::Pods;
 use crate::testing::{Args, Said, Told, at, in_flight, pod, run_scripts, told};
 
 fn desired() -> Desired {
@@ -122,10 +121,7 @@ fn no_terminating_pods_are_reported_as_zero() {
 /// Pods as they are, as the cache shows them, and what we wrote.
 struct Model {
     desired: Desired,
-    truth: BTreeMap<String, Arc<Pod>>,
-    cache: BTreeMap<String, Arc<Pod>>,
-    flight: InFlight,
-    created: usize,
+    pods: Pods,
 }
 
 #[derive(Debug, Clone)]
@@ -157,20 +153,12 @@ fn ops() -> impl Strategy<Value = Vec<Op>> {
 
 impl Model {
     fn observed(&mut self) -> Observed {
-        for pod in self.cache.values() {
-            self.flight.seen(pods::uid(pod), pods::is_terminating(pod));
-        }
+        let pods = self.pods.observe();
         Observed {
-            pods: self.cache.values().cloned().collect(),
-            creates_in_flight: self.flight.creates().len(),
-            deletes_in_flight: self.flight.deletes(),
+            pods,
+            creates_in_flight: self.pods.flight.creates().len(),
+            deletes_in_flight: self.pods.flight.deletes(),
             ..Observed::default()
-        }
-    }
-
-    fn change(&mut self, name: &str, change: impl FnOnce(&mut Pod)) {
-        if let Some(pod) = self.truth.get_mut(name) {
-            change(Arc::make_mut(pod));
         }
     }
 
@@ -182,48 +170,19 @@ impl Model {
                         return;
                     }
                     *budget -= 1;
-                    let mut pod = *template.clone();
-                    let name = format!("web-{}", self.created);
-                    self.created += 1;
-                    pod.metadata.uid = Some(format!("uid-{name}"));
-                    pod.metadata.name = Some(name.clone());
-                    self.flight.created(&format!("uid-{name}"), &name, at(0));
-                    self.truth.insert(name, Arc::new(pod));
+                    self.pods.create("web", *template.clone());
                 }
             }
-            Action::Delete { pod, uid } => {
-                self.flight.deleted(&uid, at(0));
-                self.change(&pod, |pod| pod.metadata.deletion_timestamp = time::api(at(0)));
-            }
-            Action::Adopt { pod, .. } => {
-                let reference = self.desired.owner.controller_reference();
-                self.change(&pod, |pod| pod.metadata.owner_references = Some(vec![reference]));
-            }
-            Action::Release { pod, .. } => self.change(&pod, |pod| pod.metadata.owner_references = None),
-        }
-    }
-
-    fn sync(&mut self) {
-        for (name, pod) in &self.cache {
-            if !self.truth.contains_key(name) {
-                self.flight.seen(pods::uid(pod), true);
+            Action::Delete { pod, uid } => self.pods.delete(&pod, &uid),
+            Action::Transfer(transfer) => {
+                let references = transfer.adopts.then(|| vec![self.desired.owner.controller_reference()]);
+                self.pods.change(&transfer.pod, |pod| pod.metadata.owner_references = references);
             }
         }
-        // What came and went unseen: the live look of `observe`.
-        let gone: Vec<String> =
-            self.flight.creates().into_iter().filter(|uid| !self.truth.contains_key(&uid["uid-".len()..])).collect();
-        for uid in gone {
-            self.flight.seen(&uid, true);
-        }
-        self.cache = self.truth.clone();
     }
 
     fn active(&self) -> usize {
-        self.truth.values().filter(|pod| pods::is_active(pod) && pod.metadata.owner_references.is_some()).count()
-    }
-
-    fn pick(&self, index: prop::sample::Index) -> Option<String> {
-        (!self.truth.is_empty()).then(|| self.truth.keys().nth(index.index(self.truth.len())).cloned()).flatten()
+        self.pods.live.values().filter(|pod| pods::is_active(pod) && pod.metadata.owner_references.is_some()).count()
     }
 
     fn step(&mut self, op: Op) {
@@ -240,33 +199,15 @@ impl Model {
                 let after = self.active();
                 assert!(after <= before.max(wanted), "{after} active pods, {wanted} wanted, {before} before");
             }
-            Op::Sync => self.sync(),
-            Op::SyncOne(index) => {
-                if let Some(name) = self.pick(index) {
-                    self.cache.insert(name.clone(), self.truth[&name].clone());
-                }
-            }
+            Op::Sync => self.pods.sync(),
+            Op::SyncOne(index) => self.pods.sync_one(index),
             Op::Ready(index) => {
-                if let Some(name) = self.pick(index) {
-                    let ready = pod(&name).ready_since(1).arc().status.clone();
-                    self.change(&name, |pod| if !pods::is_finished(pod) { pod.status = ready });
-                }
+                let ready = pod("x").ready_since(1).arc().status.clone();
+                self.pods.change_any(index, |pod| if !pods::is_finished(pod) { pod.status = ready });
             }
-            Op::Fail(index) => {
-                if let Some(name) = self.pick(index) {
-                    self.change(&name, |pod| pod.status.get_or_insert_default().phase = Some("Failed".to_owned()));
-                }
-            }
-            Op::Vanish(index) => {
-                if let Some(name) = self.pick(index) {
-                    self.truth.remove(&name);
-                }
-            }
-            Op::Relabel(index) => {
-                if let Some(name) = self.pick(index) {
-                    self.change(&name, |pod| pod.metadata.labels = None);
-                }
-            }
+            Op::Fail(index) => self.pods.change_any(index, |pod| pod.status.get_or_insert_default().phase = Some("Failed".to_owned())),
+            Op::Vanish(index) => self.pods.vanish(index, |_| true),
+            Op::Relabel(index) => self.pods.change_any(index, |pod| pod.metadata.labels = None),
         }
     }
 }
@@ -275,13 +216,12 @@ proptest! {
     // Whatever happens, however late the cache: never more pods than asked for, and in the end exactly as many.
     #[test]
     fn never_too_many_and_quiet_in_the_end(ops in ops()) {
-        let (truth, cache, flight) = (BTreeMap::new(), BTreeMap::new(), InFlight::default());
-        let mut model = Model { desired: desired(), truth, cache, flight, created: 0 };
+        let mut model = Model { desired: desired(), pods: Pods::default() };
         for op in ops {
             model.step(op);
         }
         for round in 0.. {
-            model.sync();
+            model.pods.sync();
             let observed = model.observed();
             let plan = plan(&model.desired, &observed, at(200));
             if plan.is_quiet() {

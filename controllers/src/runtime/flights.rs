@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use balsa_client::{Client, Error, Object, Optional as _};
 use balsa_process::lock::Mutex;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
@@ -58,6 +59,23 @@ impl Flights {
     /// (UID, name) of creations that deserve a live look.
     pub fn doubtful(&self, owner: &str, now: Timestamp) -> Vec<(String, String)> {
         self.by_owner.lock().get(owner).map(|flight| flight.doubtful(now)).unwrap_or_default()
+    }
+
+    /// Looks live at creations that stay unconfirmed for long, and gives up those that are gone or no longer `is_ours`.
+    pub async fn look_at_doubtful<K: Object>(
+        &self,
+        client: &Client,
+        (namespace, owner): (&str, &str),
+        now: Timestamp,
+        is_ours: impl Fn(&K) -> bool,
+    ) -> Result<(), Error> {
+        for (uid, name) in self.doubtful(owner, now) {
+            let live = client.get::<K>(namespace, &name).await.optional()?;
+            if !live.is_some_and(|live| live.metadata().uid.as_ref() == Some(&uid) && is_ours(&live)) {
+                self.confirm(owner, &uid, true);
+            }
+        }
+        Ok(())
     }
 
     /// The owner is gone.

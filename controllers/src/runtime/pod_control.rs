@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use balsa_client::informer::Change;
-use balsa_client::{Cause, DeleteOptions, Error, Object, Patch};
+use balsa_client::{Cause, DeleteOptions, Error, Object, Optional as _, Patch};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::jiff::Timestamp;
-use serde_json::Value;
 
 use super::context::{controlled_by, uncontrolled_in};
+use super::slow_start::slow_start;
 use super::{Context, Flights};
+use crate::common::owners::Transfer;
 use crate::common::{Key, Note, owners, pods, selector};
 
 /// The hands of one controller.
@@ -57,6 +59,15 @@ impl PodControl {
         }
     }
 
+    /// Creates pods, in batches that grow while they succeed.
+    pub async fn create_all<K: Object>(&self, owner: &K, pods: &[Pod], why: &Cause) -> Result<(), Error> {
+        let next = AtomicUsize::new(0);
+        let create = || self.create(owner, &pods[next.fetch_add(1, Ordering::Relaxed)], why);
+        let (_, failure) = slow_start(pods.len(), create).await;
+        // The namespace controller removes the owner in a moment.
+        failure.filter(|error| !error.is_namespace_terminating()).map_or(Ok(()), Err)
+    }
+
     /// Deletes the pod of this name and UID; one that is gone already is fine.
     pub async fn delete<K: Object>(&self, owner: &K, pod: &str, pod_uid: &str, why: &Cause) -> Result<(), Error> {
         let (namespace, _, uid) = parts(owner);
@@ -80,17 +91,17 @@ impl PodControl {
 
     /// Patches a pod of the owner's namespace; one that is gone needs none.
     pub async fn patch(&self, namespace: &str, pod: &str, patch: Patch, why: &Cause) -> Result<(), Error> {
-        match self.context.client.patch::<Pod>(namespace, pod, "", patch, why).await {
-            Err(error) if !error.is_not_found() => Err(error),
-            _ => Ok(()),
-        }
+        self.context.client.patch::<Pod>(namespace, pod, "", patch, why).await.optional()?;
+        Ok(())
     }
 
-    /// Puts the owner's reference on a pod, after [`Context::check_adopter`].
-    pub async fn adopt<K: Object>(&self, owner: &K, pod: &str, patch: Value, why: &Cause) -> Result<(), Error> {
+    /// Releases a pod, or adopts it after [`Context::check_adopter`].
+    pub async fn transfer<K: Object>(&self, owner: &K, transfer: Transfer, why: &Cause) -> Result<(), Error> {
         let (namespace, ..) = parts(owner);
-        self.context.check_adopter(owner).await?;
-        self.patch(namespace, pod, Patch::Merge(patch), why).await
+        if transfer.adopts {
+            self.context.check_adopter(owner).await?;
+        }
+        self.patch(namespace, &transfer.pod, Patch::Merge(transfer.patch), why).await
     }
 
     /// The pods of an owner and the orphans that it selects, by name; the number of its unconfirmed creations; and the UIDs of
@@ -118,17 +129,8 @@ impl PodControl {
 
     /// Looks live at creations that stay unconfirmed for long.
     pub async fn look_at_doubtful(&self, namespace: &str, owner_uid: &str, now: Timestamp) -> Result<(), Error> {
-        for (uid, name) in self.flights.doubtful(owner_uid, now) {
-            let still_ours = match self.context.client.get::<Pod>(namespace, &name).await {
-                Ok(pod) => pods::uid(&pod) == uid && owners::is_controlled_by(&pod.metadata, owner_uid),
-                Err(error) if error.is_not_found() => false,
-                Err(error) => return Err(error),
-            };
-            if !still_ours {
-                self.flights.confirm(owner_uid, &uid, true);
-            }
-        }
-        Ok(())
+        let is_ours = |pod: &Pod| owners::is_controlled_by(&pod.metadata, owner_uid);
+        self.flights.look_at_doubtful(&self.context.client, (namespace, owner_uid), now, is_ours).await
     }
 }
 

@@ -9,16 +9,18 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use balsa_client::Decode;
+use balsa_client::{Decode, Object};
 use balsa_client::informer::{Change, Informer};
 use balsa_client::workqueue::WorkQueue;
 use balsa_process::panic::{self, Unit};
 use balsa_process::planted;
 use balsa_process::task::JoinSet;
 use futures::FutureExt as _;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
+use crate::common::Key;
 use crate::metrics::Metrics;
 
 /// Longest back-off of a key that keeps failing.
@@ -152,6 +154,18 @@ impl<T: Ord + Clone + Display + Send + Sync + 'static> Workers<T> {
                 ended = working.join_next() => if ended.is_none() { return },
             }
         }
+    }
+}
+
+impl Workers<Key> {
+    /// Queues each object of an informer that changes. `forget` first gets the UID and metadata of one that is gone.
+    pub fn feed_own<K: Object>(&mut self, informer: &Informer<K>, forget: impl Fn(&str, &ObjectMeta) + Send + 'static) {
+        self.feed(informer, move |change| {
+            if let (Some(old), None) = (&change.old, &change.new) {
+                forget(old.metadata().uid.as_deref().unwrap_or_default(), old.metadata());
+            }
+            change.object().map(|object| Key::of(object.metadata())).into_iter().collect()
+        });
     }
 }
 

@@ -1,7 +1,7 @@
 //! Writes of ControllerRevisions on behalf of an owner. No policy.
 
 use balsa_client::informer::Change;
-use balsa_client::{Cause, DeleteOptions, Error, Object, Patch};
+use balsa_client::{Cause, DeleteOptions, Error, Object, Optional as _, Patch};
 use k8s_openapi::api::apps::v1::ControllerRevision;
 
 use super::Context;
@@ -37,10 +37,7 @@ pub async fn write<K: Object>(context: &Context, owner: &K, write: &Write, why: 
         Write::Renumber(revision) => drop(client.update(&**revision, why).await?),
         Write::Delete { name, uid } => {
             let options = DeleteOptions { uid: Some(uid.clone()), ..DeleteOptions::default() };
-            match client.delete::<ControllerRevision>(namespace, name, options, why).await {
-                Err(error) if !error.is_not_found() => return Err(error),
-                _ => {}
-            }
+            client.delete::<ControllerRevision>(namespace, name, options, why).await.optional()?;
         }
     }
     Ok(Outcome::Done)

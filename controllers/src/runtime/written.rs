@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use balsa_client::{Cause, Client, Error, Object, revision_of};
+use balsa_client::{Cause, Client, Error, Object, Optional as _, revision_of};
 use balsa_process::lock::Mutex;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
@@ -19,10 +19,8 @@ impl Written {
 
     /// Writes an object's status, and notes the write. An object that is gone needs no status.
     pub async fn update_status<K: Object>(&self, client: &Client, object: &K, why: &Cause) -> Result<(), Error> {
-        match client.update_status(object, why).await {
-            Ok(written) => self.note(written.metadata()),
-            Err(error) if error.is_not_found() => {}
-            Err(error) => return Err(error),
+        if let Some(written) = client.update_status(object, why).await.optional()? {
+            self.note(written.metadata());
         }
         Ok(())
     }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_client::{Cause, DeleteOptions, Error, Patch};
+use balsa_client::{Cause, DeleteOptions, Error, Optional as _, Patch};
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetStatus};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use tokio_util::sync::CancellationToken;
 
 use super::observe::observe;
 use super::plan::{self, Action};
+use crate::common::owners::Transfer;
 use crate::common::{Key, Note, pods, selector};
 use crate::runtime::context::cause;
 use crate::runtime::pod_control::owners_of;
@@ -43,12 +44,9 @@ impl StatefulSets {
             Arc::new(Self { context: context.clone(), control: PodControl::new(&context), written: Written::default() });
         let mut workers = Workers::default();
         let (flights, written) = (controller.control.flights.clone(), controller.written.clone());
-        workers.feed(&context.stateful_sets, move |change| {
-            if let (Some(old), None) = (&change.old, &change.new) {
-                flights.forget(old.metadata.uid.as_deref().unwrap_or_default());
-                written.forget(&old.metadata);
-            }
-            change.object().map(|set| Key::of(&set.metadata)).into_iter().collect()
+        workers.feed_own(&context.stateful_sets, move |uid, meta| {
+            flights.forget(uid);
+            written.forget(meta);
         });
         let (flights, sets) = (controller.control.flights.clone(), context.stateful_sets.cache());
         workers.feed(&context.pods, move |change| {
@@ -127,14 +125,10 @@ impl StatefulSets {
     async fn delete(&self, set: &StatefulSet, pod: &str, pod_uid: &str, why: &Cause) -> Result<(), Error> {
         let namespace = set.metadata.namespace.as_deref().unwrap_or_default();
         let options = DeleteOptions { uid: Some(pod_uid.to_owned()), ..DeleteOptions::default() };
-        let done = match self.context.client.delete::<Pod>(namespace, pod, options, why).await {
-            Err(error) if !error.is_not_found() => Err(error),
-            _ => {
-                let uid = set.metadata.uid.as_deref().unwrap_or_default();
-                self.control.flights.deleted(uid, pod_uid, self.context.now());
-                Ok(())
-            }
-        };
+        let done = self.context.client.delete::<Pod>(namespace, pod, options, why).await.optional().map(drop);
+        if done.is_ok() {
+            self.control.flights.deleted(set.metadata.uid.as_deref().unwrap_or_default(), pod_uid, self.context.now());
+        }
         self.tell(set, "Delete", &format!("Pod {pod}"), &done);
         done
     }
@@ -143,15 +137,10 @@ impl StatefulSets {
         let namespace = set.metadata.namespace.as_deref().unwrap_or_default();
         match action {
             Action::Revision(write) => return revision_control::write(&self.context, set, &write, why).await,
-            Action::Adopt { pod, patch } => self.control.adopt(set, &pod, patch, why).await?,
-            Action::Release { pod, patch } => self.control.patch(namespace, &pod, Patch::Merge(patch), why).await?,
+            Action::Transfer(transfer) => self.control.transfer(set, transfer, why).await?,
             Action::CreateClaims { pod, claims } => self.create_claims(set, &pod, claims, why).await?,
             Action::OwnClaim { claim, patch } => {
-                let patched = self.context.client.patch::<PersistentVolumeClaim>(namespace, &claim, "", Patch::Merge(patch), why).await;
-                match patched {
-                    Err(error) if !error.is_not_found() => return Err(error),
-                    _ => {}
-                }
+                self.context.client.patch::<PersistentVolumeClaim>(namespace, &claim, "", Patch::Merge(patch), why).await.optional()?;
             }
             Action::Create(pod) => self.create(set, &pod, why).await?,
             Action::Update { pod, patch } => {
@@ -171,7 +160,9 @@ impl StatefulSets {
         let mut actions = actions.into_iter().peekable();
         while let Some(first) = actions.next() {
             let mut batch = vec![first];
-            let alone = |action: &Action| matches!(action, Action::Revision(_) | Action::Adopt { .. } | Action::CreateClaims { .. });
+            let alone = |action: &Action| {
+                matches!(action, Action::Revision(_) | Action::Transfer(Transfer { adopts: true, .. }) | Action::CreateClaims { .. })
+            };
             while parallel && batch.len() < AT_ONCE && !alone(&batch[0]) {
                 match actions.next_if(|action| !alone(action)) {
                     Some(action) => batch.push(action),

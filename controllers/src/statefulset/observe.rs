@@ -8,7 +8,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::identity::{claim_name, first_wanted, ordinal};
 use super::plan::Observed;
-use crate::common::{owners, pods, selector};
+use crate::common::{owners, pods};
 use crate::runtime::PodControl;
 
 /// Looks at the caches, and live at creations that stay unconfirmed.
@@ -20,10 +20,7 @@ pub async fn observe(control: &PodControl, set: &StatefulSet, now: Timestamp) ->
     let (own, creates_in_flight, deletes_in_flight) = control.observe(namespace, uid, &spec.selector, now).await?;
 
     let mut revisions = control.context.controller_revisions.cache().by_namespace(namespace);
-    revisions.retain(|revision| match owners::controller_of(&revision.metadata) {
-        Some(reference) => reference.uid == uid,
-        None => selector::matches(&spec.selector, revision.metadata.labels.as_ref()),
-    });
+    revisions.retain(|revision| owners::is_own_or_selected(uid, &spec.selector, &revision.metadata));
 
     let mut claims = BTreeMap::new();
     let templates = spec.volume_claim_templates.as_deref().unwrap_or_default();

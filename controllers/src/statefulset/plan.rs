@@ -18,7 +18,7 @@ use super::status::{self, is_available};
 use super::claims;
 use crate::common::history::{self, Write};
 use crate::common::in_flight::LOOK_AFTER;
-use crate::common::owners::{self, Claim, Owner};
+use crate::common::owners::{self, Claim, Owner, Transfer};
 use crate::common::{Note, Plan, hash, pods};
 
 /// Label of a ControllerRevision: its hash.
@@ -44,20 +44,8 @@ pub struct Observed {
 pub enum Action {
     /// A revision.
     Revision(Write),
-    /// Put our reference on a pod.
-    Adopt {
-        /// Name of the pod.
-        pod: String,
-        /// The merge patch, with UID and resourceVersion as preconditions.
-        patch: Value,
-    },
-    /// Take our reference off a pod that is not ours any more.
-    Release {
-        /// Name of the pod.
-        pod: String,
-        /// The merge patch, with UID and resourceVersion as preconditions.
-        patch: Value,
-    },
+    /// Adopt or release a pod.
+    Transfer(Transfer),
     /// Create claims of a pod; one that exists is fine.
     CreateClaims {
         /// Name of the pod.
@@ -96,8 +84,7 @@ impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Revision(write) => write.fmt(f),
-            Self::Adopt { pod, .. } => write!(f, "adopt {pod}"),
-            Self::Release { pod, .. } => write!(f, "release {pod}"),
+            Self::Transfer(transfer) => transfer.fmt(f),
             Self::CreateClaims { claims, .. } => {
                 let names: Vec<&str> = claims.iter().filter_map(|claim| claim.metadata.name.as_deref()).collect();
                 write!(f, "claim {}", names.join(" "))
@@ -170,27 +157,14 @@ impl Scene<'_> {
     }
 }
 
-/// The pods that are ours, and the writes that make it so.
-fn claim_pods(scene: &Scene<'_>, actions: &mut Vec<Action>) -> Vec<Arc<Pod>> {
+/// What to do about a pod. One without an ordinal of this set is not ours, even if it matches.
+fn claim(scene: &Scene<'_>, pod: &Pod) -> Claim {
     let deleting = scene.set.metadata.deletion_timestamp.is_some();
-    let mut own = Vec::new();
-    for pod in &scene.observed.pods {
-        let name = pods::name(pod).to_owned();
-        let member = scene.ordinal(pod).is_some();
-        match owners::claim(&scene.owner, deleting, &scene.spec.selector, &pod.metadata) {
-            Claim::Keep if member => own.push(pod.clone()),
-            Claim::Adopt if member => {
-                actions.push(Action::Adopt { pod: name, patch: owners::adoption_patch(&scene.owner, &pod.metadata) });
-                own.push(pod.clone());
-            }
-            Claim::Keep | Claim::Release if !deleting => {
-                let patch = owners::release_patch(&scene.owner.uid, &pod.metadata);
-                actions.push(Action::Release { pod: name, patch });
-            }
-            Claim::Keep | Claim::Adopt | Claim::Release | Claim::Ignore => {}
-        }
+    match owners::claim(&scene.owner, deleting, &scene.spec.selector, &pod.metadata) {
+        claim @ (Claim::Keep | Claim::Adopt) if scene.ordinal(pod).is_some() => claim,
+        Claim::Keep | Claim::Release if !deleting => Claim::Release,
+        Claim::Keep | Claim::Adopt | Claim::Release | Claim::Ignore => Claim::Ignore,
     }
-    own
 }
 
 /// The two templates that pods may be made from.
@@ -366,7 +340,8 @@ pub fn plan(set: &StatefulSet, observed: &Observed, now: Timestamp) -> Plan<Acti
     let std::ops::Range { start, end } = identity::wanted(spec);
     let scene = Scene { set, spec, owner: Owner::of(set), observed, now, start, end };
     let revisions = revisions(&scene, &mut plan.actions);
-    let own = claim_pods(&scene, &mut plan.actions);
+    let (own, transfers) = owners::claim_pods(&scene.owner, &observed.pods, |pod| claim(&scene, pod));
+    plan.actions.extend(transfers.into_iter().map(Action::Transfer));
     let pair = (revisions.current.as_str(), revisions.update.as_str());
     let mut status = status::count(set, spec, &own, |pod| scene.going(pod), pair, now);
     if set.metadata.deletion_timestamp.is_none() {

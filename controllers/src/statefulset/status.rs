@@ -8,11 +8,8 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 
 use super::identity::revision;
+use crate::common::pods::number;
 use crate::common::{pods, time};
-
-fn number(count: usize) -> i32 {
-    i32::try_from(count).unwrap_or(i32::MAX)
-}
 
 /// Whether a pod serves: running, and ready for long enough.
 pub fn is_available(pod: &Pod, spec: &StatefulSetSpec, now: Timestamp) -> bool {

@@ -12,13 +12,13 @@ use serde_json::{Value, json};
 use super::identity::{POD_NAME, REVISION, ordinal};
 use super::plan::{Action, Observed, plan};
 use crate::common::history::Write;
-use crate::common::in_flight::InFlight;
 use crate::common::{pods, time};
-use crate::testing::{Args, Said, Told, at, gone, in_flight, pod, run_scripts, told};
+use crate::testing::model::{Pods, RevisionNames, fail, ready, store, terminate};
+use crate::testing::{Args, Said, Told, at, gone, in_flight, pod, run_scripts, told, with};
 
 /// A set with parts of its spec replaced. `image` is the template's.
 fn set(parts: &Value, image: &str) -> StatefulSet {
-    let mut spec = json!({
+    let spec = json!({
         "replicas": 3, "serviceName": "web", "podManagementPolicy": "OrderedReady", "revisionHistoryLimit": 2,
         "selector": {"matchLabels": {"app": "web"}},
         "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}},
@@ -27,11 +27,8 @@ fn set(parts: &Value, image: &str) -> StatefulSet {
             "spec": {"containers": [{"name": "main", "image": image}]},
         },
     });
-    for (name, value) in parts.as_object().into_iter().flatten() {
-        spec[name] = value.clone();
-    }
     serde_json::from_value(json!({
-        "metadata": {"name": "web", "namespace": "default", "uid": "uid-web", "generation": 1}, "spec": spec,
+        "metadata": {"name": "web", "namespace": "default", "uid": "uid-web", "generation": 1}, "spec": with(spec, parts),
     }))
     .unwrap()
 }
@@ -63,16 +60,7 @@ fn a_new_default_makes_no_new_revision() {
 struct Story {
     set: StatefulSet,
     observed: Observed,
-    /// Names of revisions in the order of their coming: r1, r2, ...
-    names: Vec<String>,
-}
-
-impl Story {
-    /// Hashes are not for people: revisions are called by their number.
-    fn readable(&self, text: &str) -> String {
-        let numbered = self.names.iter().enumerate();
-        numbered.fold(text.to_owned(), |text, (at, name)| text.replace(name, &format!("r{}", at + 1)))
-    }
+    names: RevisionNames,
 }
 
 impl Told for Story {
@@ -90,7 +78,7 @@ impl Told for Story {
                 let name = args.text("name").map_or_else(|| format!("web-{number}"), str::to_owned);
                 self.observed.pods.retain(|pod| pods::name(pod) != name);
                 let revision: usize = args.get("revision")?.unwrap_or(1);
-                let revision = self.names.get(revision - 1).cloned().unwrap_or_default();
+                let revision = self.names.0.get(revision - 1).cloned().unwrap_or_default();
                 let mut built = pod(&name).label("app", "web").label(POD_NAME, &name).label(REVISION, &revision);
                 built = built.told(args)?;
                 if args.text("owner").unwrap_or("web") != "none" {
@@ -119,7 +107,7 @@ impl Told for Story {
                 let mut text = String::new();
                 for action in &plan.actions {
                     if let Action::Revision(write) = action {
-                        self.store(write);
+                        self.names.store(&mut self.observed.revisions, write);
                     }
                     writeln!(text, "{action}")?;
                 }
@@ -132,7 +120,7 @@ impl Told for Story {
                     writeln!(text, " {} -> {}", name(&status.current_revision), name(&status.update_revision))?;
                     self.set.status = Some(status);
                 }
-                return Ok(self.readable(&told(text, plan.requeue_after)));
+                return Ok(self.names.readable(told(text, plan.requeue_after)));
             }
             other => return Err(format!("no command {other}").into()),
         }
@@ -140,30 +128,9 @@ impl Told for Story {
     }
 }
 
-impl Story {
-    fn store(&mut self, write: &Write) {
-        store(&mut self.observed.revisions, write);
-        if let Write::Create(revision) = write {
-            self.names.push(revision.metadata.name.clone().unwrap_or_default());
-        }
-    }
-}
-
-/// What a write of a revision leaves behind.
-fn store(revisions: &mut Vec<Arc<ControllerRevision>>, write: &Write) {
-    match write {
-        Write::Create(new) | Write::Renumber(new) => {
-            revisions.retain(|known| known.metadata.name != new.metadata.name);
-            revisions.push(Arc::new(ControllerRevision::clone(new)));
-        }
-        Write::Delete { name, .. } => revisions.retain(|known| known.metadata.name.as_ref() != Some(name)),
-        Write::Adopt { .. } => {}
-    }
-}
-
 #[test]
 fn stories() {
-    run_scripts("statefulset", || Story { set: set(&json!({}), "v1"), observed: Observed::default(), names: Vec::new() });
+    run_scripts("statefulset", || Story { set: set(&json!({}), "v1"), observed: Observed::default(), names: RevisionNames::default() });
 }
 
 #[test]
@@ -182,11 +149,8 @@ fn a_pod_has_its_name_its_labels_and_its_claims() {
 /// Pods as they are and as the cache shows them.
 struct Model {
     set: StatefulSet,
-    pods: BTreeMap<String, Arc<Pod>>,
-    cache: BTreeMap<String, Arc<Pod>>,
+    pods: Pods,
     revisions: Vec<Arc<ControllerRevision>>,
-    flight: InFlight,
-    made: usize,
 }
 
 #[derive(Debug, Clone)]
@@ -221,16 +185,6 @@ fn ops() -> impl Strategy<Value = Vec<Op>> {
 }
 
 impl Model {
-    fn pick(&self, index: prop::sample::Index) -> Option<String> {
-        (!self.pods.is_empty()).then(|| self.pods.keys().nth(index.index(self.pods.len())).cloned()).flatten()
-    }
-
-    fn change(&mut self, name: &str, change: impl FnOnce(&mut Pod)) {
-        if let Some(pod) = self.pods.get_mut(name) {
-            change(Arc::make_mut(pod));
-        }
-    }
-
     fn is_up(pod: &Pod) -> bool {
         pods::is_active(pod) && pods::is_ready(pod)
     }
@@ -241,55 +195,53 @@ impl Model {
             Action::Create(new) => {
                 let name = pods::name(&new).to_owned();
                 // The name is taken: the apiserver refuses.
-                if self.pods.contains_key(&name) {
+                if self.pods.live.contains_key(&name) {
                     return;
                 }
                 let mut new = *new;
-                self.made += 1;
-                let uid = format!("uid-{name}-{}", self.made);
+                self.pods.made += 1;
+                let uid = format!("uid-{name}-{}", self.pods.made);
                 new.metadata.uid = Some(uid.clone());
                 new.status = pod(&name).arc().status.clone();
-                self.flight.created(&uid, &name, at(0));
-                self.pods.insert(name, Arc::new(new));
+                self.pods.flight.created(&uid, &name, at(0));
+                self.pods.live.insert(name, Arc::new(new));
             }
             Action::Delete { pod, uid } => {
-                if self.pods.get(&pod).is_some_and(|live| pods::uid(live) == uid) {
-                    self.change(&pod, |pod| pod.metadata.deletion_timestamp = time::api(at(0)));
+                if self.pods.live.get(&pod).is_some_and(|live| pods::uid(live) == uid) {
+                    self.pods.change(&pod, terminate);
                 }
-                self.flight.deleted(&uid, at(0));
+                self.pods.flight.deleted(&uid, at(0));
             }
             _ => {}
         }
     }
 
     fn reconcile(&mut self, budget: usize) -> bool {
-        for pod in self.cache.values() {
-            self.flight.seen(pods::uid(pod), pods::is_terminating(pod));
-        }
-        let shown = |uid: &String| self.cache.values().any(|pod| pods::uid(pod) == uid);
+        let pods = self.pods.observe();
+        let shown = |uid: &String| self.pods.cache.values().any(|pod| pods::uid(pod) == uid);
         let observed = Observed {
-            pods: self.cache.values().cloned().collect(),
+            pods,
             revisions: self.revisions.clone(),
             claims: BTreeMap::new(),
-            creates_in_flight: self.flight.creates().iter().filter(|uid| !shown(uid)).count(),
-            deletes_in_flight: self.flight.deletes(),
+            creates_in_flight: self.pods.flight.creates().iter().filter(|uid| !shown(uid)).count(),
+            deletes_in_flight: self.pods.flight.deletes(),
         };
         let plan = plan(&self.set, &observed, at(100));
         let quiet = plan.is_quiet();
-        let up = |model: &Self| model.pods.values().filter(|pod| Self::is_up(pod)).count();
-        let (before, size) = (up(self), self.pods.len());
+        let up = |model: &Self| model.pods.live.values().filter(|pod| Self::is_up(pod)).count();
+        let (before, size) = (up(self), self.pods.live.len());
         let ordered = self.set.spec.pod_management_policy.as_deref() != Some("Parallel");
         for action in plan.actions.into_iter().take(budget) {
             if let (Action::Create(new), true) = (&action, ordered) {
                 let own = ordinal("web", pods::name(new)).unwrap();
-                let lower = self.cache.values().filter(|pod| ordinal("web", pods::name(pod)).is_some_and(|at| at < own));
+                let lower = self.pods.cache.values().filter(|pod| ordinal("web", pods::name(pod)).is_some_and(|at| at < own));
                 assert!(lower.clone().all(|pod| Self::is_up(pod)) && lower.count() == own as usize, "{own} comes too early");
             }
             self.apply(action);
         }
         if ordered {
             assert!(up(self) + 1 >= before, "more than one pod was taken down in a step");
-            assert!(self.pods.len() <= size + 1, "more than one pod was made in a step");
+            assert!(self.pods.live.len() <= size + 1, "more than one pod was made in a step");
         }
         if budget > 0 && plan.status.is_some() {
             self.set.status = plan.status;
@@ -298,17 +250,8 @@ impl Model {
     }
 
     fn sync(&mut self) {
-        for (name, pod) in &self.cache {
-            if self.pods.get(name).is_none_or(|live| pods::uid(live) != pods::uid(pod)) {
-                self.flight.seen(pods::uid(pod), true);
-            }
-        }
-        for uid in self.flight.creates().into_iter().chain(self.flight.deletes()) {
-            if !self.pods.values().any(|pod| pods::uid(pod) == uid) {
-                self.flight.seen(&uid, true);
-            }
-        }
-        self.cache = self.pods.clone();
+        self.pods.confirm_gone(Vec::from_iter(self.pods.flight.deletes()));
+        self.pods.sync();
     }
 
     fn rebuild(&mut self, change: impl FnOnce(&mut k8s_openapi::api::apps::v1::StatefulSetSpec)) {
@@ -316,46 +259,18 @@ impl Model {
         *self.set.metadata.generation.get_or_insert(0) += 1;
     }
 
-    fn ready(&mut self, name: &str) {
-        let ready = pod(name).ready_since(1).arc().status.clone();
-        self.change(name, |pod| if pods::is_active(pod) { pod.status = ready });
-    }
-
     fn step(&mut self, op: Op) {
         match op {
             Op::Plan { failing_after } => drop(self.reconcile(failing_after)),
             Op::Sync => self.sync(),
-            Op::SyncOne(index) => {
-                if let Some(name) = self.pick(index) {
-                    if let Some(old) = self.cache.insert(name.clone(), self.pods[&name].clone())
-                        && pods::uid(&old) != pods::uid(&self.pods[&name])
-                    {
-                        self.flight.seen(pods::uid(&old), true);
-                    }
-                }
-            }
-            Op::Ready(index) => {
-                if let Some(name) = self.pick(index) {
-                    self.ready(&name);
-                }
-            }
+            Op::SyncOne(index) => self.pods.sync_one(index),
+            Op::Ready(index) => self.pods.change_any(index, ready),
             Op::Unready(index) => {
                 let pending = pod("x").phase("Running").arc().status.clone();
-                if let Some(name) = self.pick(index) {
-                    self.change(&name, |pod| if pods::is_active(pod) { pod.status = pending });
-                }
+                self.pods.change_any(index, |pod| if pods::is_active(pod) { pod.status = pending });
             }
-            Op::Fail(index) => {
-                let failed = pod("x").phase("Failed").arc().status.clone();
-                if let Some(name) = self.pick(index) {
-                    self.change(&name, |pod| pod.status = failed);
-                }
-            }
-            Op::Vanish(index) => {
-                if let Some(name) = self.pick(index).filter(|name| pods::is_terminating(&self.pods[name])) {
-                    self.pods.remove(&name);
-                }
-            }
+            Op::Fail(index) => self.pods.change_any(index, fail),
+            Op::Vanish(index) => self.pods.vanish(index, pods::is_terminating),
             Op::Replicas(replicas) => self.rebuild(|spec| spec.replicas = Some(replicas)),
             Op::Image(second) => self.rebuild(|spec| {
                 let container = &mut spec.template.spec.as_mut().unwrap().containers[0];
@@ -370,22 +285,15 @@ impl Model {
 }
 
 fn in_order_and_quiet_in_the_end(policy: &str, ops: Vec<Op>) {
-    let (pods, cache) = (BTreeMap::new(), BTreeMap::new());
     let set = set(&json!({ "podManagementPolicy": policy }), "v1");
-    let mut model = Model { set, pods, cache, revisions: Vec::new(), flight: InFlight::default(), made: 0 };
+    let mut model = Model { set, pods: Pods::default(), revisions: Vec::new() };
     for op in ops {
         model.step(op);
     }
     model.step(Op::Partition(0));
     for round in 0.. {
         assert!(round < 100, "never ends: {:?}", model.set.status);
-        for name in model.pods.keys().cloned().collect::<Vec<_>>() {
-            if pods::is_terminating(&model.pods[&name]) {
-                model.pods.remove(&name);
-            } else {
-                model.ready(&name);
-            }
-        }
+        model.pods.run_all();
         model.sync();
         if model.reconcile(usize::MAX) {
             break;
@@ -393,7 +301,7 @@ fn in_order_and_quiet_in_the_end(policy: &str, ops: Vec<Op>) {
     }
     let wanted = model.set.spec.replicas.unwrap();
     let names: Vec<String> = (0..wanted).map(|at| format!("web-{at}")).collect();
-    assert_eq!(model.pods.keys().cloned().collect::<Vec<_>>(), names);
+    assert_eq!(model.pods.live.keys().cloned().collect::<Vec<_>>(), names);
     let status = model.set.status.clone().unwrap();
     assert_eq!((status.replicas, status.updated_replicas, &status.current_revision), (wanted, Some(wanted), &status.update_revision));
     assert!(model.revisions.len() <= 3, "{} revisions", model.revisions.len());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use balsa_api::cursor::text;
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::informer::{Informer, Scope};
-use balsa_client::{Cause, Error, ListParams, Patch};
+use balsa_client::{Cause, Error, ListParams, Optional as _, Patch};
 use k8s_openapi::api::storagemigration::v1::StorageVersionMigration;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -54,10 +54,7 @@ impl Migrations {
         why: &Cause,
         change: impl Fn(&mut Value),
     ) -> Result<(), Error> {
-        let mut object = match self.context.client.get_raw(resource, "", name).await {
-            Err(error) if error.is_not_found() => return Ok(()),
-            found => found?,
-        };
+        let Some(mut object) = self.context.client.get_raw(resource, "", name).await.optional()? else { return Ok(()) };
         change(&mut object);
         self.context.client.update_raw(resource, "status", &object, why).await.map(drop)
     }

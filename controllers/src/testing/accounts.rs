@@ -7,10 +7,9 @@ use balsa_client::testing::{FakeApi, Written};
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{AggregationRule, ClusterRole, PolicyRule};
-use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::world::{State, Story, config, is_going, list, play, text, upsets};
+use super::world::{State, Story, is_going, list, stories, text};
 use crate::cluster_tests::{namespace, typed};
 use crate::service_account::plan::{ROOT_CA, ROOT_CA_KEY, SERVICE_ACCOUNT};
 
@@ -67,8 +66,6 @@ impl Story for Accounts {
             })),
         }
     }
-
-    fn nodes(&self, _: &FakeApi) {}
 
     fn forbidden(&self, _: &State, change: &Written, _: usize) -> Option<String> {
         if !is_standard(change) {
@@ -172,8 +169,6 @@ impl Story for Roles {
         }
     }
 
-    fn nodes(&self, _: &FakeApi) {}
-
     fn forbidden(&self, _: &State, change: &Written, _: usize) -> Option<String> {
         let new = change.new.as_ref().filter(|_| change.resource.resource == "clusterroles")?;
         let (name, mut granted) = (text(new, "/metadata/name"), self.granted.lock());
@@ -216,16 +211,7 @@ impl Story for Roles {
     }
 }
 
-proptest! {
-    #![proptest_config(config())]
-
-    #[test]
-    fn namespaces_have_their_defaults(seed in any::<u64>(), upsets in upsets()) {
-        play(&Accounts::default(), seed, upsets);
-    }
-
-    #[test]
-    fn sums_of_roles(seed in any::<u64>(), upsets in upsets()) {
-        play(&Roles::default(), seed, upsets);
-    }
+stories! {
+    namespaces_have_their_defaults: Accounts::default(),
+    sums_of_roles: Roles::default(),
 }

@@ -7,10 +7,9 @@ use balsa_client::testing::{FakeApi, Written};
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::VolumeAttachment;
-use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::world::{State, Story, config, is_going, list, play, text, upsets};
+use super::world::{State, Story, is_going, list, stories, text};
 use crate::attach_detach::plan::unique_name;
 use crate::cluster_tests::{node, typed};
 use crate::common::pods;
@@ -210,11 +209,6 @@ impl Story for Attachments {
     }
 }
 
-proptest! {
-    #![proptest_config(config())]
-
-    #[test]
-    fn volumes_are_attached(seed in any::<u64>(), upsets in upsets()) {
-        play(&Attachments::default(), seed, upsets);
-    }
+stories! {
+    volumes_are_attached: Attachments::default(),
 }

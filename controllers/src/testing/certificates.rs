@@ -11,10 +11,9 @@ use balsa_process::pki::{Authority, not_after, signing_key_pem};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::certificates::v1::{CertificateSigningRequest, CertificateSigningRequestCondition};
 use k8s_openapi::jiff::Timestamp;
-use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::world::{State, Story, config, list, play, text, upsets};
+use super::world::{State, Story, list, stories, text};
 use crate::certificates::plan::{CLIENT, KUBELET_CLIENT};
 use crate::certificates::signing::request_pem;
 use crate::cluster_tests::typed;
@@ -133,8 +132,6 @@ impl Story for Requests {
         }
     }
 
-    fn nodes(&self, _: &FakeApi) {}
-
     fn forbidden(&self, _: &State, change: &Written, _: usize) -> Option<String> {
         let value = change.new.as_ref().or(change.old.as_ref()).filter(|_| change.resource.resource == "certificatesigningrequests")?;
         let name = text(value, "/metadata/name");
@@ -182,11 +179,6 @@ impl Story for Requests {
     }
 }
 
-proptest! {
-    #![proptest_config(config())]
-
-    #[test]
-    fn requests_for_certificates(seed in any::<u64>(), upsets in upsets()) {
-        play(&Requests::new(), seed, upsets);
-    }
+stories! {
+    requests_for_certificates: Requests::new(),
 }

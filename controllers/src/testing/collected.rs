@@ -7,10 +7,9 @@ use balsa_client::{Cause, DeleteOptions};
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Pod, ResourceQuota, Secret, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::world::{State, Story, config, is_active, list, number, play, text, upsets};
+use super::world::{State, Story, is_active, list, number, stories, text};
 use crate::cluster_tests::{namespace, node, typed};
 
 /// Somebody asks for something and does not wait for the answer.
@@ -69,8 +68,6 @@ impl Story for Garbage {
             let _ = client.delete::<ConfigMap>("default", &name, options, &Cause::new("test")).await;
         });
     }
-
-    fn nodes(&self, _: &FakeApi) {}
 
     fn forbidden(&self, before: &State, change: &Written, _: usize) -> Option<String> {
         let old = change.old.as_ref().filter(|_| change.resource.resource == "configmaps")?;
@@ -221,8 +218,6 @@ impl Story for Slices {
         }
     }
 
-    fn nodes(&self, _: &FakeApi) {}
-
     fn end(&self, api: &FakeApi) {
         api.put(&service());
     }
@@ -279,8 +274,6 @@ impl Story for Quotas {
         }
     }
 
-    fn nodes(&self, _: &FakeApi) {}
-
     fn forbidden(&self, _: &State, _: &Written, _: usize) -> Option<String> {
         None
     }
@@ -315,8 +308,6 @@ impl Story for Budgets {
         }
     }
 
-    fn nodes(&self, _: &FakeApi) {}
-
     fn forbidden(&self, _: &State, _: &Written, _: usize) -> Option<String> {
         None
     }
@@ -335,31 +326,10 @@ impl Story for Budgets {
     }
 }
 
-proptest! {
-    #![proptest_config(config())]
-
-    #[test]
-    fn garbage_is_collected(seed in any::<u64>(), upsets in upsets()) {
-        play(&Garbage::default(), seed, upsets);
-    }
-
-    #[test]
-    fn namespaces_end(seed in any::<u64>(), upsets in upsets()) {
-        play(&Namespaces, seed, upsets);
-    }
-
-    #[test]
-    fn slices_follow_pods(seed in any::<u64>(), upsets in upsets()) {
-        play(&Slices, seed, upsets);
-    }
-
-    #[test]
-    fn quotas_are_counted(seed in any::<u64>(), upsets in upsets()) {
-        play(&Quotas, seed, upsets);
-    }
-
-    #[test]
-    fn budgets_are_counted(seed in any::<u64>(), upsets in upsets()) {
-        play(&Budgets, seed, upsets);
-    }
+stories! {
+    garbage_is_collected: Garbage::default(),
+    namespaces_end: Namespaces,
+    slices_follow_pods: Slices,
+    quotas_are_counted: Quotas,
+    budgets_are_counted: Budgets,
 }

@@ -8,10 +8,9 @@ use balsa_client::testing::{FakeApi, Written};
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{Node, NodeSpec, Pod, Taint};
 use k8s_openapi::jiff::Timestamp;
-use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::world::{State, Story, config, is_going, list, play, text, upsets};
+use super::world::{State, Story, is_going, list, stories, text};
 use crate::cluster_tests::{node, typed};
 use crate::common::pods;
 use crate::node_lifecycle::plan::{NOT_READY, UNSCHEDULABLE};
@@ -175,11 +174,6 @@ impl Story for Nodes {
     }
 }
 
-proptest! {
-    #![proptest_config(config())]
-
-    #[test]
-    fn nodes_come_and_go(seed in any::<u64>(), upsets in upsets()) {
-        play(&Nodes::default(), seed, upsets);
-    }
+stories! {
+    nodes_come_and_go: Nodes::default(),
 }

@@ -8,11 +8,10 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{EndpointSubset, Endpoints, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::Timestamp;
-use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::stories::run_pods;
-use super::world::{State, Story, config, is_active, is_going, list, number, play, text, upsets};
+use super::world::{State, Story, is_active, is_going, list, number, stories, text};
 use crate::cluster_tests::{node, typed};
 use crate::common::endpoints::{MANAGED_BY, SERVICE_NAME};
 use crate::endpointslice_mirroring::plan::{MANAGER, SKIP};
@@ -72,8 +71,6 @@ impl Story for Mirrored {
             })),
         }
     }
-
-    fn nodes(&self, _: &FakeApi) {}
 
     fn forbidden(&self, before: &State, change: &Written, lost: usize) -> Option<String> {
         let value = change.new.as_ref().or(change.old.as_ref()).filter(|_| change.resource.resource == "endpointslices")?;
@@ -217,16 +214,7 @@ impl Story for Over {
     }
 }
 
-proptest! {
-    #![proptest_config(config())]
-
-    #[test]
-    fn slices_repeat_endpoints(seed in any::<u64>(), upsets in upsets()) {
-        play(&Mirrored, seed, upsets);
-    }
-
-    #[test]
-    fn jobs_that_are_over(seed in any::<u64>(), upsets in upsets()) {
-        play(&Over::default(), seed, upsets);
-    }
+stories! {
+    slices_repeat_endpoints: Mirrored,
+    jobs_that_are_over: Over::default(),
 }

@@ -8,11 +8,10 @@ use balsa_client::testing::{FakeApi, Written};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Node, Pod, ReplicationController};
-use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::world::{State, Story, config, is_active, is_of, number, play, text, upsets};
-use crate::cluster_tests::{node, typed};
+use super::world::{State, Story, is_active, is_of, number, stories, text};
+use crate::cluster_tests::{node, run_on, typed};
 use crate::common::pods;
 use crate::daemonset::fit::node_of;
 
@@ -31,9 +30,7 @@ pub(super) fn run_pods(api: &FakeApi) {
         } else if pods::phase(&pod) == "Pending" {
             api.change::<Pod>(&namespace, &name, |pod| {
                 let node = node_of(pod).unwrap_or("n1").to_owned();
-                pod.spec.get_or_insert_default().node_name = Some(node);
-                pod.status = typed(json!({"phase": "Running",
-                    "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"}]}));
+                run_on(pod, &node);
             });
         }
     }
@@ -443,10 +440,16 @@ impl Story for Jobs {
 
     fn nodes(&self, api: &FakeApi) {
         run_pods(api);
+        // Jobs end by themselves once the trouble is over.
+        let over = api.get::<Job>("default", "work").is_some_and(|job| job.metadata.labels.is_some());
+        for pod in api.list::<Pod>().iter().filter(|pod| over && pods::is_ready(pod) && !pods::is_terminating(pod)) {
+            end_pod(api, pods::name(pod), "Succeeded");
+        }
     }
 
     fn end(&self, api: &FakeApi) {
         api.change::<Job>("default", "work", |job| job.spec.get_or_insert_default().suspend = Some(false));
+        api.change::<Job>("default", "work", |job| job.metadata.labels = Some([("over".to_owned(), "yes".to_owned())].into()));
     }
 
     fn forbidden(&self, before: &State, change: &Written, lost: usize) -> Option<String> {
@@ -476,72 +479,11 @@ impl Story for Jobs {
     }
 }
 
-/// Jobs end by themselves once the trouble is over.
-struct Ending(Jobs);
-
-impl Story for Ending {
-    const LATE: &'static [&'static str] = Jobs::LATE;
-
-    fn begin(&self, api: &FakeApi) {
-        self.0.begin(api);
-    }
-
-    fn step(&self, api: &FakeApi, choice: u32) {
-        self.0.step(api, choice);
-    }
-
-    fn nodes(&self, api: &FakeApi) {
-        self.0.nodes(api);
-        let over = api.get::<Job>("default", "work").is_some_and(|job| job.metadata.labels.is_some());
-        for pod in api.list::<Pod>().iter().filter(|pod| over && pods::is_ready(pod) && !pods::is_terminating(pod)) {
-            end_pod(api, pods::name(pod), "Succeeded");
-        }
-    }
-
-    fn end(&self, api: &FakeApi) {
-        self.0.end(api);
-        api.change::<Job>("default", "work", |job| job.metadata.labels = Some([("over".to_owned(), "yes".to_owned())].into()));
-    }
-
-    fn forbidden(&self, before: &State, change: &Written, lost: usize) -> Option<String> {
-        self.0.forbidden(before, change, lost)
-    }
-
-    fn missing(&self, state: &State) -> Option<String> {
-        self.0.missing(state)
-    }
-}
-
-proptest! {
-    #![proptest_config(config())]
-
-    #[test]
-    fn replica_sets(seed in any::<u64>(), upsets in upsets()) {
-        play(&Replicas::<ReplicaSet>::default(), seed, upsets);
-    }
-
-    #[test]
-    fn replication_controllers(seed in any::<u64>(), upsets in upsets()) {
-        play(&Replicas::<ReplicationController>::default(), seed, upsets);
-    }
-
-    #[test]
-    fn deployments(seed in any::<u64>(), upsets in upsets()) {
-        play(&Deployments::default(), seed, upsets);
-    }
-
-    #[test]
-    fn stateful_sets(seed in any::<u64>(), upsets in upsets()) {
-        play(&StatefulSets::default(), seed, upsets);
-    }
-
-    #[test]
-    fn daemon_sets(seed in any::<u64>(), upsets in upsets()) {
-        play(&DaemonSets::default(), seed, upsets);
-    }
-
-    #[test]
-    fn jobs(seed in any::<u64>(), upsets in upsets()) {
-        play(&Ending(Jobs::default()), seed, upsets);
-    }
+stories! {
+    replica_sets: Replicas::<ReplicaSet>::default(),
+    replication_controllers: Replicas::<ReplicationController>::default(),
+    deployments: Deployments::default(),
+    stateful_sets: StatefulSets::default(),
+    daemon_sets: DaemonSets::default(),
+    jobs: Jobs::default(),
 }

@@ -9,10 +9,9 @@ use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::CSINode;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::world::{State, Story, config, is_going, list, mark, play, text, upsets};
+use super::world::{State, Story, is_going, list, mark, stories, text};
 use crate::cluster_tests::{node, typed};
 use crate::common::{claims, pods};
 use crate::persistent_volume::BIND_COMPLETED;
@@ -340,16 +339,7 @@ impl Story for Ephemeral {
     }
 }
 
-proptest! {
-    #![proptest_config(config())]
-
-    #[test]
-    fn claims_and_volumes(seed in any::<u64>(), upsets in upsets()) {
-        play(&Claims, seed, upsets);
-    }
-
-    #[test]
-    fn ephemeral_volumes(seed in any::<u64>(), upsets in upsets()) {
-        play(&Ephemeral::default(), seed, upsets);
-    }
+stories! {
+    claims_and_volumes: Claims,
+    ephemeral_volumes: Ephemeral::default(),
 }

@@ -153,7 +153,7 @@ pub trait Story {
     /// Somebody does something.
     fn step(&self, api: &FakeApi, choice: u32);
     /// Nodes do their part; called again and again, to the end.
-    fn nodes(&self, api: &FakeApi);
+    fn nodes(&self, _: &FakeApi) {}
     /// The last wishes, before the trouble ends.
     fn end(&self, _: &FakeApi) {}
     /// Why a change of this state must not be; `lost` creations were carried out without the controllers being told.
@@ -269,3 +269,19 @@ fn is_write(request: &str) -> bool {
     let read = ["GET", "LIST", "WATCH"].iter().any(|verb| request.starts_with(verb));
     !read && !request.contains(" events ") && !request.contains(" leases ")
 }
+
+/// For each `name: story`, a property test that [`play`]s the story.
+macro_rules! stories {
+    ($($name:ident: $story:expr,)+) => {
+        proptest::proptest! {
+            #![proptest_config($crate::testing::world::config())]
+            $(
+                #[test]
+                fn $name(seed in proptest::prelude::any::<u64>(), upsets in $crate::testing::world::upsets()) {
+                    $crate::testing::world::play(&$story, seed, upsets);
+                }
+            )+
+        }
+    };
+}
+pub(crate) use stories;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::informer::Change;
-use balsa_client::{Error, ListParams, Object, Patch};
+use balsa_client::{Error, ListParams, Object, Optional as _, Patch};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -134,10 +134,8 @@ impl VolumeProtection {
         let why = cause(Self::NAME, "updating the in-use protection finalizer", meta);
         let patch = json!({"metadata": {"uid": meta.uid, "resourceVersion": meta.resource_version, "finalizers": finalizers}});
         let Name { namespace, name } = Name::of(meta);
-        match self.context.client.patch::<K>(&namespace, &name, "", Patch::Merge(patch), &why).await {
-            Err(error) if !error.is_not_found() => Err(error),
-            _ => Ok(()),
-        }
+        self.context.client.patch::<K>(&namespace, &name, "", Patch::Merge(patch), &why).await.optional()?;
+        Ok(())
     }
 }
 
