@@ -45,6 +45,8 @@ pub mod hollow;
 mod machine;
 mod root_ca;
 mod run;
+#[cfg(test)]
+mod script;
 mod timed_runtime;
 
 pub use balsa_nodeagent_dns as dns;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use balsa_nodeagent_runtime::{PodRef, PodResources};
+use balsa_nodeagent_runtime::PodRef;
 use serde_json::{Value, json};
 
 use super::*;
@@ -21,18 +21,8 @@ fn sandbox_spec() -> SandboxSpec {
         pod: pod(),
         attempt: 1,
         hostname: "p".into(),
-        host_network: false,
-        share_processes: false,
-        host_pid: false,
-        host_ipc: false,
-        sysctls: BTreeMap::new(),
         memory_volumes: BTreeMap::from([("cache".to_owned(), Some(1024))]),
-        fs_group: None,
-        resources: PodResources::default(),
-        tier: Default::default(),
-        huge_pages: Default::default(),
-        host_ports: vec![],
-        annotations: Default::default(),
+        ..SandboxSpec::default()
     }
 }
 
@@ -40,30 +30,20 @@ fn container_spec() -> ContainerSpec {
     ContainerSpec {
         pod: pod(),
         name: "app".into(),
-        attempt: 0,
         spec_hash: "h".into(),
         image: "busybox:1".into(),
-        command: vec![],
         args: vec!["sleep".into(), "1".into()],
         env: vec![("A".into(), "1=2".into())],
-        working_dir: String::new(),
         mounts: vec![
             Mount { source: MountSource::Host(PathBuf::from("/x")), target: "/y".into(), read_only: true },
             Mount { source: MountSource::Memory("cache".into()), target: "/cache".into(), read_only: false },
         ],
-        security: Security::default(),
-        cpu_shares: 0,
         cpu_limit_milli: Some(250),
         memory_limit: Some(64 << 20),
         oom_score_adj: -997,
-        stdin: false,
         stdin_once: true,
-        tty: false,
-        stop_signal: None,
         stop_grace_seconds: 30,
-        is_sidecar: false,
-        is_task: false,
-        process_target: None,
+        ..ContainerSpec::default()
     }
 }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use balsa_nodeagent_network::NetworkConfig;
-use balsa_nodeagent_runtime::{ContainerState, HostPort, Input, Mount, MountSource, PodRef, PodResources, Security};
+use balsa_nodeagent_runtime::{ContainerState, HostPort, Input, Mount, MountSource, PodRef, PodResources};
 use bytes::Bytes;
 use nix::sched::{CloneFlags, setns};
 
@@ -154,50 +154,21 @@ fn pod(name: &str) -> PodRef {
 }
 
 fn sandbox(name: &str) -> SandboxSpec {
-    SandboxSpec {
-        pod: pod(name),
-        attempt: 0,
-        hostname: name.into(),
-        host_network: false,
-        share_processes: false,
-        host_pid: false,
-        host_ipc: false,
-        sysctls: BTreeMap::new(),
-        memory_volumes: BTreeMap::new(),
-        fs_group: None,
-        resources: PodResources::default(),
-        tier: Default::default(),
-        huge_pages: Default::default(),
-        host_ports: vec![],
-        annotations: Default::default(),
-    }
+    SandboxSpec { pod: pod(name), hostname: name.into(), ..SandboxSpec::default() }
 }
 
 fn app(pod_name: &str, name: &str, script: &str) -> ContainerSpec {
     ContainerSpec {
         pod: pod(pod_name),
         name: name.into(),
-        attempt: 0,
         spec_hash: "hash".into(),
         image: "balsa/busybox:1".into(),
         command: vec!["/bin/sh".into(), "-c".into(), script.into()],
-        args: vec![],
         env: vec![("WORD".into(), "hello".into())],
-        working_dir: String::new(),
-        mounts: vec![],
-        security: Security::default(),
         cpu_shares: 102,
-        cpu_limit_milli: None,
-        memory_limit: None,
         oom_score_adj: -997,
-        stdin: false,
-        stdin_once: false,
-        tty: false,
-        stop_signal: None,
         stop_grace_seconds: 30,
-        is_sidecar: false,
-        is_task: false,
-        process_target: None,
+        ..ContainerSpec::default()
     }
 }
 

@@ -32,7 +32,7 @@ pub use node::{DiskIo, NodeGroup, Occupied, OwnImages, Space, Tier};
 pub use stall::{Stall, Stalls, Waited};
 
 /// The pod of a sandbox or container. Stored as labels, so that a restarted agent finds its objects.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PodRef {
     /// `metadata.namespace`
     pub namespace: String,
@@ -43,7 +43,7 @@ pub struct PodRef {
 }
 
 /// The pod's network, IPC and UTS namespaces, held by a pause container.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SandboxSpec {
     pub pod: PodRef,
     /// Counts sandboxes of one pod, from 0.
@@ -174,7 +174,7 @@ pub struct Security {
 }
 
 /// A container, ready to be made.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ContainerSpec {
     pub pod: PodRef,
     /// Container name in the pod.

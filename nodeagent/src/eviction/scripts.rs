@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +18,7 @@ use super::plan::{self, Eviction, Memory, Observation, Observations, Rules};
 use super::signal::{Pressure, Resource, Signal};
 use super::threshold::{self, Written};
 use super::usage::{Candidate, ContainerUse, Disk, PodUse};
+use crate::script::{Line, run_all};
 use crate::upkeep::evictor::{Evictor, Hands};
 use crate::upkeep::senses::Senses;
 use crate::view;
@@ -115,34 +115,6 @@ struct Teller {
     rules: Rules,
     evictor: Option<Evictor<Toy, Toy>>,
     runtime: tokio::runtime::Runtime,
-}
-
-struct Line {
-    name: String,
-    args: Vec<(String, String)>,
-}
-
-impl TryFrom<&goldenscript::Command> for Line {
-    type Error = Box<dyn Error>;
-
-    fn try_from(command: &goldenscript::Command) -> Result<Self, Self::Error> {
-        let args = command.args.iter().map(|argument| match argument {
-            goldenscript::Argument::KeyValue(key, value) => (key.clone(), value.clone()),
-            goldenscript::Argument::Positional(value) => (String::new(), value.clone()),
-            other => (String::new(), other.to_string()),
-        });
-        Ok(Self { name: command.name.clone(), args: args.collect() })
-    }
-}
-
-impl Line {
-    fn get(&self, key: &str) -> Option<&str> {
-        self.args.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
-    }
-
-    fn first(&self) -> Result<&str, String> {
-        self.get("").ok_or_else(|| format!("{}: of what?", self.name))
-    }
 }
 
 impl Teller {
@@ -266,13 +238,7 @@ impl goldenscript::Runner for Teller {
 
 #[test]
 fn stories() {
-    let directory = Path::new("src/eviction/testscripts");
-    let mut told = 0;
-    for entry in std::fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
-        goldenscript::run(&mut Teller::new(), &path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        told += 1;
-    }
+    let told = run_all("src/eviction/testscripts", Teller::new);
     assert!(told > 8, "the scripts are gone");
 }
 

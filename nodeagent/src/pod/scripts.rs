@@ -3,10 +3,8 @@
 //! A toy world carries every action out at once, unless a script holds it back. `settle` also proves quiescence: it
 //! ends only when a plan has nothing to do.
 
-use std::collections::VecDeque;
 use std::error::Error;
 use std::fmt::Write as _;
-use std::path::Path;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -19,6 +17,7 @@ use super::restart::Limits;
 use super::resize::Allocation;
 use super::{life, patch};
 use crate::runtime::{ContainerState, ContainerStatus, SandboxStatus};
+use crate::script::{Line, run_all};
 use crate::verdict::{Admission, Verdict};
 use crate::view;
 
@@ -32,43 +31,6 @@ pub(super) struct World {
     refusal: Option<Admission>,
     verdict: Verdict,
     stage: Option<life::Stage>,
-}
-
-/// A command, from a script or made up.
-#[derive(Debug, Clone)]
-pub(super) struct Line {
-    name: String,
-    args: Vec<(Option<String>, String)>,
-}
-
-impl TryFrom<&goldenscript::Command> for Line {
-    type Error = Box<dyn Error>;
-
-    fn try_from(command: &goldenscript::Command) -> Result<Self, Self::Error> {
-        let args = command.args.iter().map(|argument| match argument {
-            goldenscript::Argument::KeyValue(key, value) => (Some(key.clone()), value.clone()),
-            goldenscript::Argument::Positional(value) => (None, value.clone()),
-            other => (None, other.to_string()),
-        });
-        Ok(Self { name: command.name.clone(), args: args.collect() })
-    }
-}
-
-/// Arguments, taken one by one.
-struct Args<'a> {
-    rest: VecDeque<&'a (Option<String>, String)>,
-}
-
-impl<'a> Args<'a> {
-    fn next_pos(&mut self) -> Option<&'a str> {
-        let at = self.rest.iter().position(|(key, _)| key.is_none())?;
-        self.rest.remove(at).map(|(_, value)| value.as_str())
-    }
-
-    fn next_key(&mut self) -> Option<(&'a str, &'a str)> {
-        let at = self.rest.iter().position(|(key, _)| key.is_some())?;
-        self.rest.remove(at).and_then(|(key, value)| Some((key.as_deref()?, value.as_str())))
-    }
 }
 
 fn epoch() -> Timestamp {
@@ -290,7 +252,7 @@ impl World {
     }
 
     fn run(&mut self, command: &Line, out: &mut String) -> Result<(), Box<dyn Error>> {
-        let mut args = Args { rest: command.args.iter().collect() };
+        let mut args = command.positional();
         match command.name.as_str() {
             "pod" => self.make_pod(command)?,
             "settle" => self.settle(out)?,
@@ -305,17 +267,17 @@ impl World {
                 self.status(out)?;
             }
             "wait" => {
-                let seconds: u64 = args.next_pos().ok_or("how long?")?.parse()?;
+                let seconds: u64 = args.next().ok_or("how long?")?.parse()?;
                 self.now = view::after(self.now, Duration::from_secs(seconds));
             }
             "back" => {
-                let seconds: u64 = args.next_pos().ok_or("how far?")?.parse()?;
+                let seconds: u64 = args.next().ok_or("how far?")?.parse()?;
                 self.now -= Duration::from_secs(seconds);
             }
             "exit" => {
-                let id = self.newest(args.next_pos().ok_or("which?")?)?;
-                let code = args.next_pos().ok_or("which code?")?.parse()?;
-                self.end(&id, code, args.next_pos().is_some());
+                let id = self.newest(args.next().ok_or("which?")?)?;
+                let code = args.next().ok_or("which code?")?.parse()?;
+                self.end(&id, code, args.next().is_some());
             }
             "old-listing" => {
                 let mut listed = self.seen.containers.clone();
@@ -327,19 +289,19 @@ impl World {
                 listed.into_iter().for_each(|one| self.seen.put(one));
             }
             "fail" => {
-                let mut next = || args.next_pos().map(str::to_owned).unwrap_or_default();
+                let mut next = || args.next().map(str::to_owned).unwrap_or_default();
                 self.fail.push((next(), next(), next()));
             }
             "refuse" => {
-                let reason = args.next_pos().ok_or("why?")?.to_owned();
+                let reason = args.next().ok_or("why?")?.to_owned();
                 self.refusal = Some(Admission::Rejected { reason, message: "Pod was rejected: no".to_owned() });
             }
             "probe" => {
-                let name = args.next_pos().ok_or("which?")?.to_owned();
+                let name = args.next().ok_or("which?")?.to_owned();
                 let id = self.newest(&name)?;
                 let memory = self.seen.memory.containers.entry(name).or_default();
                 memory.probes.id = id;
-                while let Some((kind, word)) = args.next_key() {
+                for (kind, word) in command.keyed() {
                     let result = Some(word == "ok");
                     match kind {
                         "startup" => memory.probes.startup = result,
@@ -361,8 +323,8 @@ impl World {
                 }
             }
             "vanish" => {
-                let name = args.next_pos().ok_or("which?")?;
-                let only = args.next_pos().map(|_| self.newest(name)).transpose()?;
+                let name = args.next().ok_or("which?")?;
+                let only = args.next().map(|_| self.newest(name)).transpose()?;
                 self.seen.containers.retain(|one| one.name != name || only.as_ref().is_some_and(|id| *id != one.id));
             }
             "all-vanish" => {
@@ -373,22 +335,22 @@ impl World {
             "sandbox-is-repaired" => self.seen.sandboxes.iter_mut().for_each(|sandbox| (sandbox.running, sandbox.ready) = (true, true)),
             "older-sandbox-lives" => self.seen.sandboxes.iter_mut().skip(1).for_each(|sandbox| sandbox.running = true),
             "delete" => {
-                let grace = args.next_pos().map_or(Ok(30), str::parse)?;
+                let grace = args.next().map_or(Ok(30), str::parse)?;
                 self.pod.metadata.deletion_timestamp =
                     Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(self.now));
                 self.pod.metadata.deletion_grace_period_seconds = Some(grace);
             }
             "finalizer" => self.pod.metadata.finalizers = Some(vec!["example.com/hold".to_owned()]),
-            "phase" => self.pod.status.get_or_insert_default().phase = args.next_pos().map(str::to_owned),
+            "phase" => self.pod.status.get_or_insert_default().phase = args.next().map(str::to_owned),
             "gone" => self.seen.memory.gone = true,
             "image" => {
-                let image = args.next_pos().ok_or("which?")?.to_owned();
+                let image = args.next().ok_or("which?")?.to_owned();
                 if let Some(spec) = &mut self.pod.spec {
                     spec.containers.iter_mut().for_each(|container| container.image = Some(image.clone()));
                 }
             }
             "debug" => {
-                let name = args.next_pos().ok_or("which?")?;
+                let name = args.next().ok_or("which?")?;
                 let container = serde_json::from_value(json!({ "name": name, "image": "img:1" }))?;
                 if let Some(spec) = &mut self.pod.spec {
                     spec.ephemeral_containers.get_or_insert_default().push(container);
@@ -471,12 +433,6 @@ impl goldenscript::Runner for World {
 
 #[test]
 fn stories() {
-    let directory = Path::new("src/pod/testscripts");
-    let mut told = 0;
-    for entry in std::fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
-        goldenscript::run(&mut World::new(), &path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        told += 1;
-    }
+    let told = run_all("src/pod/testscripts", World::new);
     assert!(told > 10, "the scripts are gone");
 }

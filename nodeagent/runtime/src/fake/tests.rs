@@ -1,59 +1,26 @@
 //! The fake, under a paused clock.
 
-use std::collections::BTreeMap;
-
 use super::*;
-use crate::{PodRef, PodResources, Security};
+use crate::PodRef;
 
 fn pod(name: &str) -> PodRef {
     PodRef { namespace: "default".into(), name: name.into(), uid: format!("uid-{name}") }
 }
 
 fn sandbox(name: &str) -> SandboxSpec {
-    SandboxSpec {
-        pod: pod(name),
-        attempt: 0,
-        hostname: name.into(),
-        host_network: false,
-        share_processes: false,
-        host_pid: false,
-        host_ipc: false,
-        sysctls: BTreeMap::new(),
-        memory_volumes: BTreeMap::new(),
-        fs_group: None,
-        resources: PodResources::default(),
-        tier: Default::default(),
-        huge_pages: Default::default(),
-        host_ports: vec![],
-        annotations: Default::default(),
-    }
+    SandboxSpec { pod: pod(name), hostname: name.into(), ..SandboxSpec::default() }
 }
 
 fn app(pod_name: &str, image: &str, command: &[&str]) -> ContainerSpec {
     ContainerSpec {
         pod: pod(pod_name),
         name: "app".into(),
-        attempt: 0,
         spec_hash: "h".into(),
         image: image.into(),
         command: command.iter().map(|word| (*word).to_owned()).collect(),
-        args: vec![],
-        env: vec![],
-        working_dir: String::new(),
-        mounts: vec![],
-        security: Security::default(),
         cpu_shares: 2,
-        cpu_limit_milli: None,
-        memory_limit: None,
-        oom_score_adj: 0,
-        stdin: false,
-        stdin_once: false,
-        tty: false,
-        stop_signal: None,
         stop_grace_seconds: 30,
-        is_sidecar: false,
-        is_task: false,
-        process_target: None,
+        ..ContainerSpec::default()
     }
 }
 

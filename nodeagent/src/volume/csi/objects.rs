@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use balsa_client::{Cause, Client, Patch};
+use balsa_client::{Cause, Client, Optional as _, Patch};
 use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::{CSIDriver, VolumeAttachment};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -64,11 +64,7 @@ pub struct RealCsiApi {
 #[async_trait]
 impl CsiApi for RealCsiApi {
     async fn driver(&self, name: &str) -> ApiResult<Option<CSIDriver>> {
-        match self.client.get::<CSIDriver>("", name).await {
-            Ok(driver) => Ok(Some(driver)),
-            Err(error) if error.is_not_found() => Ok(None),
-            Err(error) => Err(ApiFailure::from(error)),
-        }
+        self.client.get::<CSIDriver>("", name).await.optional().map_err(ApiFailure::from)
     }
 
     async fn attachment(&self, name: &str) -> ApiResult<VolumeAttachment> {
