@@ -24,33 +24,36 @@ use crate::mvcc::View as _;
 impl Replica {
     /// Renews a lease at the leader. A lease that is gone has the time 0.
     pub async fn keep_alive(&self, request: LeaseKeepAliveRequest) -> Result<LeaseKeepAliveResponse, Status> {
-        let body: Bytes = request.encode_to_vec().into();
-        let mut answer = self
-            .at_leader(Kind::LeaseKeepAlive, body, || self.keep_alive_here(request), LeaseKeepAliveResponse::decode)
-            .await?;
+        let call = (Kind::LeaseKeepAlive, request.encode_to_vec().into());
+        let here = || self.keep_alive_here(request);
+        let mut answer = self.at_leader(call, self.lease_limits(), here, LeaseKeepAliveResponse::decode).await?;
         answer.header = Some(self.header_now());
         Ok(answer)
     }
 
     /// How long a lease lives, from the leader.
     pub async fn time_to_live(&self, request: LeaseTimeToLiveRequest) -> Result<LeaseTimeToLiveResponse, Status> {
-        let body: Bytes = request.encode_to_vec().into();
-        let mut answer = self
-            .at_leader(Kind::LeaseTimeToLive, body, || self.time_to_live_here(request), LeaseTimeToLiveResponse::decode)
-            .await?;
+        let call = (Kind::LeaseTimeToLive, request.encode_to_vec().into());
+        let here = || self.time_to_live_here(request);
+        let mut answer = self.at_leader(call, self.lease_limits(), here, LeaseTimeToLiveResponse::decode).await?;
         answer.header = Some(self.header_now());
         Ok(answer)
     }
 
+    /// The deadline of a call about a lease, and the time for one round trip.
+    fn lease_limits(&self) -> (Instant, Duration) {
+        (Instant::now() + self.config.request_timeout(), Duration::from_secs(2))
+    }
+
     /// Does something that only the leader can do, and that may be done twice, wherever the leader is.
-    async fn at_leader<T, F: Future<Output = Result<T, Status>>>(
+    /// One round trip takes at most `patience`, since the leader may just have died.
+    pub(super) async fn at_leader<T, F: Future<Output = Result<T, Status>>>(
         &self,
-        kind: Kind,
-        body: Bytes,
+        (kind, body): (Kind, Bytes),
+        (deadline, patience): (Instant, Duration),
         here: impl Fn() -> F,
         decode: impl Fn(Bytes) -> Result<T, prost::DecodeError>,
     ) -> Result<T, Status> {
-        let deadline = Instant::now() + self.config.request_timeout();
         loop {
             let leader = self.await_leader(deadline).await?;
             let answer = if leader == self.id {
@@ -59,7 +62,7 @@ impl Replica {
                     Err(_) => return Err(Refusal::Timeout.into()),
                 }
             } else {
-                let soon = deadline.min(Instant::now() + Duration::from_secs(2));
+                let soon = deadline.min(Instant::now() + patience);
                 let forwarded = self.forward(leader, kind, body.clone(), soon).await;
                 forwarded.and_then(|data| decode(data).map_err(|error| Status::internal(error.to_string())))
             };

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use prost::Message as _;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
-use tonic::{Code, Status};
+use tonic::Status;
 
-use super::{Leadership, Replica, is_not_leader};
+use super::{Leadership, Replica};
 use crate::error::Refusal;
 use crate::raft::handle;
 
@@ -95,32 +95,12 @@ impl Replica {
         Ok(self.await_read_index(index, asked_under).await?)
     }
 
+    /// A read changes nothing: it can always be tried again.
     async fn read_index(&self, deadline: Instant) -> Result<u64, Status> {
-        loop {
-            let leader = self.await_leader(deadline).await?;
-            let answer = if leader == self.id {
-                match tokio::time::timeout_at(deadline, self.read_index_here()).await {
-                    Ok(answer) => answer,
-                    Err(_) => return Err(Refusal::Timeout.into()),
-                }
-            } else {
-                // A round trip to a leader that just died must not take the whole time of a read.
-                let soon = deadline.min(Instant::now() + Duration::from_millis(2 * self.config.election_timeout));
-                let forwarded = self.forward(leader, Kind::ReadIndex, Bytes::new(), soon).await;
-                forwarded.and_then(|data| {
-                    let id = balsa_proto::raft::LogId::decode(data).map_err(|error| Status::internal(error.to_string()))?;
-                    Ok(id.index)
-                })
-            };
-            match answer {
-                Ok(index) => return Ok(index),
-                // A read changes nothing: it can always be tried again.
-                Err(status) if status.code() == Code::Unavailable || is_not_leader(&status) => {
-                    self.pause(leader, deadline).await?;
-                }
-                Err(status) => return Err(status),
-            }
-        }
+        // A round trip to a leader that just died must not take the whole time of a read.
+        let patience = Duration::from_millis(2 * self.config.election_timeout);
+        let decode = |data| balsa_proto::raft::LogId::decode(data).map(|id| id.index);
+        self.at_leader((Kind::ReadIndex, Bytes::new()), (deadline, patience), || self.read_index_here(), decode).await
     }
 
     pub(super) async fn read_index_here(&self) -> Result<u64, Status> {

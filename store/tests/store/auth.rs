@@ -6,7 +6,7 @@ use balsa_proto::etcd::authpb::{Permission, UserAddOptions, permission::Type};
 use balsa_proto::etcd::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthRoleGetRequest, AuthRoleGrantPermissionRequest,
     AuthStatusRequest, AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserDeleteRequest, AuthUserGetRequest,
-    AuthUserGrantRoleRequest, AuthUserListRequest, AuthenticateRequest, Compare, LeaseGrantRequest, LeaseRevokeRequest,
+    AuthUserGrantRoleRequest, AuthUserListRequest, Compare, LeaseGrantRequest, LeaseRevokeRequest,
     LeaseTimeToLiveRequest, PutRequest, RangeRequest, RequestOp, StatusRequest, TxnRequest, WatchCreateRequest,
     WatchRequest, request_op::Request as Op, watch_request::RequestUnion,
 };
@@ -33,11 +33,6 @@ fn grant(role: &str, kind: Type, key: &'static str, range_end: &'static str) -> 
     AuthRoleGrantPermissionRequest { name: role.to_owned(), perm: Some(perm) }
 }
 
-async fn login(client: &mut Client, name: &str, password: &str) -> Result<String, Status> {
-    let request = AuthenticateRequest { name: name.to_owned(), password: password.to_owned() };
-    Ok(client.auth.authenticate(request).await?.into_inner().token)
-}
-
 /// A root, and `alice` who may read `a/` and write `a/w`; auth is on. Root's token.
 async fn set_up(client: &mut Client) -> String {
     client.auth.user_add(user("root", "top")).await.unwrap();
@@ -50,7 +45,7 @@ async fn set_up(client: &mut Client) -> String {
     let reader = AuthUserGrantRoleRequest { user: "alice".to_owned(), role: "reader".to_owned() };
     client.auth.user_grant_role(reader).await.unwrap();
     client.auth.auth_enable(AuthEnableRequest {}).await.unwrap();
-    login(client, "root", "top").await.unwrap()
+    client.login("root", "top").await.unwrap()
 }
 
 fn put(key: &'static str) -> PutRequest {
@@ -66,14 +61,14 @@ async fn who_may_do_what_is_decided_by_roles() {
     let (_dir, handle, mut client) = single(|config| config.bcrypt_cost = 4).await;
     let off = client.auth.auth_status(AuthStatusRequest {}).await.unwrap().into_inner();
     assert!(!off.enabled);
-    assert_eq!(login(&mut client, "root", "top").await.unwrap_err().message(), "etcdserver: authentication is not enabled");
+    assert_eq!(client.login("root", "top").await.unwrap_err().message(), "etcdserver: authentication is not enabled");
     let root = set_up(&mut client).await;
     for (name, password) in [("alice", "wrong"), ("nobody", "secret")] {
-        let refused = login(&mut client, name, password).await.unwrap_err();
+        let refused = client.login(name, password).await.unwrap_err();
         assert_eq!(refused.code(), Code::InvalidArgument);
         assert!(refused.message().contains("authentication failed"));
     }
-    let alice = login(&mut client, "alice", "secret").await.unwrap();
+    let alice = client.login("alice", "secret").await.unwrap();
     let denied = |answer: Result<(), Status>, what: &str| {
         assert_eq!(answer.expect_err(what).message(), "etcdserver: permission denied", "{what}");
     };
@@ -123,7 +118,7 @@ async fn who_may_do_what_is_decided_by_roles() {
     let changed = AuthUserChangePasswordRequest { name: "alice".to_owned(), password: "new".to_owned(), ..Default::default() };
     client.auth.user_change_password(by(&root, changed)).await.unwrap();
     assert_eq!(client.kv.put(by(&alice, put("a/w"))).await.unwrap_err().code(), Code::Unauthenticated);
-    let alice = login(&mut client, "alice", "new").await.unwrap();
+    let alice = client.login("alice", "new").await.unwrap();
     client.kv.put(by(&alice, put("a/w"))).await.unwrap();
     client.auth.auth_disable(by(&root, AuthDisableRequest {})).await.unwrap();
     client.kv.put(put("anything")).await.unwrap();
@@ -134,7 +129,7 @@ async fn who_may_do_what_is_decided_by_roles() {
 async fn watchers_hear_only_of_what_their_user_may_read() {
     let (_dir, handle, mut client) = single(|config| config.bcrypt_cost = 4).await;
     let root = set_up(&mut client).await;
-    let alice = login(&mut client, "alice", "secret").await.unwrap();
+    let alice = client.login("alice", "secret").await.unwrap();
     let create = |key: &'static str| WatchRequest {
         request_union: Some(RequestUnion::CreateRequest(WatchCreateRequest { key: key.into(), ..Default::default() })),
     };
@@ -166,7 +161,7 @@ async fn users_are_the_clusters_tokens_count_everywhere_and_leases_expire_all_th
     }
     let silent = AuthUserAddRequest { options: Some(UserAddOptions { no_password: true }), ..user("cert", "") };
     client.auth.user_add(by(&root, silent)).await.unwrap();
-    assert!(login(&mut client, "cert", "").await.unwrap_err().message().contains("authentication failed"));
+    assert!(client.login("cert", "").await.unwrap_err().message().contains("authentication failed"));
     let lease = client.lease.lease_grant(by(&root, LeaseGrantRequest { ttl: 1, id: 0 })).await.unwrap().into_inner().id;
     client.kv.put(by(&root, PutRequest { lease, ..put("leased") })).await.unwrap();
     eventually("the lease expires", async || {
@@ -179,7 +174,7 @@ async fn users_are_the_clusters_tokens_count_everywhere_and_leases_expire_all_th
     let mut back = Client::new(&cluster.url(1));
     let refused = eventually("it answers", async || back.kv.range(get("k", "")).await.err().filter(|status| status.code() != Code::Unavailable)).await;
     assert_eq!(refused.message(), "etcdserver: user name is empty", "auth is on after a restart");
-    let fresh = eventually("a login", async || login(&mut back, "root", "top").await.ok()).await;
+    let fresh = eventually("a login", async || back.login("root", "top").await.ok()).await;
     back.kv.put(by(&fresh, put("k"))).await.unwrap();
     client.auth.user_delete(by(&fresh, AuthUserDeleteRequest { name: "alice".to_owned() })).await.unwrap();
 }

@@ -3,7 +3,7 @@
 //! `cargo balsa test` sets, in `BALSA_ETCD` and in `target/peers`.
 
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use balsa_proto::etcd::etcdserverpb as etcd;
 use etcd::compare::TargetUnion;
@@ -11,6 +11,7 @@ use etcd::request_op::Request;
 use etcd::response_op::Response;
 use tonic::Status;
 
+use crate::process::Process;
 use crate::range_stream::merge;
 use crate::support::{Client, eventually, own_addresses, single};
 
@@ -20,15 +21,6 @@ const SEEDS: std::ops::Range<u64> = 1..4;
 /// As few as Go's sort keeps in order when they are equal; of more, the order of equals is nobody's promise.
 const KEYS: [&[u8]; 9] = [b"a", b"ab", b"b", b"b\0", b"ba", b"c", b"x", b"y\xff", b"\xff"];
 const ENDS: [&[u8]; 8] = [b"", b"\0", b"a", b"b", b"bb", b"y", b"z", b"\xff\xff"];
-
-struct Etcd(Child);
-
-impl Drop for Etcd {
-    fn drop(&mut self) {
-        let _gone = self.0.kill();
-        let _reaped = self.0.wait();
-    }
-}
 
 fn binary() -> Option<PathBuf> {
     let beside = PathBuf::from("../target/peers/etcd");
@@ -270,7 +262,7 @@ async fn random_requests_are_answered_as_etcd_answers_them() {
             .stdout(Stdio::null())
             .spawn()
             .unwrap();
-        let _etcd = Etcd(child);
+        let _etcd = Process(child);
         let mut theirs = Client::new(&urls[0]);
         eventually("etcd answers", async || theirs.get("k").await.ok()).await;
         let (_dir, handle, mut ours) = single(|_| ()).await;

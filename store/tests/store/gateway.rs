@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 
-use balsa_proto::etcd::etcdserverpb::{AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -122,11 +121,7 @@ async fn streams_are_lines_of_json_and_a_watch_goes_on_after_its_request() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_goes_in_the_authorization_header() {
     let (_dir, handle, mut client) = single(|config| config.bcrypt_cost = 4).await;
-    let user = AuthUserAddRequest { name: "root".to_owned(), password: "top".to_owned(), ..Default::default() };
-    client.auth.user_add(user).await.unwrap();
-    let role = AuthUserGrantRoleRequest { user: "root".to_owned(), role: "root".to_owned() };
-    client.auth.user_grant_role(role).await.unwrap();
-    client.auth.auth_enable(AuthEnableRequest {}).await.unwrap();
+    client.enable_auth().await;
     let at = handle.client_addr;
     let (_, login) = post(at, "/v3/auth/authenticate", &json!({"name": "root", "password": "top"})).await;
     let put = json!({"key": "YQ=="}).to_string();

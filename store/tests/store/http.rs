@@ -6,9 +6,7 @@ use balsa_process::identity::Actor;
 use balsa_process::pki::Authority;
 use balsa_process::tls::TlsFiles;
 use balsa_proto::etcd::etcdserverpb::alarm_request::AlarmAction;
-use balsa_proto::etcd::etcdserverpb::{
-    AlarmRequest, AlarmType, AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest,
-};
+use balsa_proto::etcd::etcdserverpb::{AlarmRequest, AlarmType};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -99,11 +97,7 @@ async fn tls_carries_grpc_and_http_and_certificates_name_users() {
     assert_eq!(fetch_over(stream, "/health").await.0, 200);
     // A handshake that never comes holds up nobody.
     let _silent = TcpStream::connect(handle.client_addr).await.unwrap();
-    let user = AuthUserAddRequest { name: "root".to_owned(), password: "top".to_owned(), ..Default::default() };
-    client.auth.user_add(user).await.unwrap();
-    let role = AuthUserGrantRoleRequest { user: "root".to_owned(), role: "root".to_owned() };
-    client.auth.user_grant_role(role).await.unwrap();
-    client.auth.auth_enable(AuthEnableRequest {}).await.unwrap();
+    client.enable_auth().await;
     client.put("k", "by the certificate's name").await.unwrap();
     let refused = identified(&nobody, port).await.put("k", "w").await.unwrap_err();
     assert_eq!(refused.message(), "etcdserver: permission denied");

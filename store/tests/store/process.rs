@@ -14,8 +14,8 @@ const WRITERS: usize = 6;
 /// The last key that is written.
 const END: &str = "w-end";
 
-/// A replica in a process of its own.
-pub struct Process(Child);
+/// A replica in a process of its own, which is killed on drop.
+pub struct Process(pub Child);
 
 impl Process {
     pub fn start(config: &Config) -> Self {

@@ -9,18 +9,9 @@ use balsa_proto::etcd::etcdserverpb::{
     response_op::Response,
     watch_request::RequestUnion,
 };
-use balsa_store::{Config, Handle};
-use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
-use crate::support::Client;
-
-async fn single() -> (tempfile::TempDir, Handle, Client) {
-    let dir = tempfile::tempdir().unwrap();
-    let handle = balsa_store::start(Config::single(dir.path()), CancellationToken::new()).await.unwrap();
-    let client = Client::new(&format!("http://{}", handle.client_addr));
-    (dir, handle, client)
-}
+use crate::support::single;
 
 fn keys(response: &balsa_proto::etcd::etcdserverpb::RangeResponse) -> Vec<&str> {
     response.kvs.iter().map(|kv| std::str::from_utf8(&kv.key).unwrap()).collect()
@@ -28,7 +19,7 @@ fn keys(response: &balsa_proto::etcd::etcdserverpb::RangeResponse) -> Vec<&str> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revisions_versions_and_ranges_are_etcds() {
-    let (_dir, handle, mut client) = single().await;
+    let (_dir, handle, mut client) = single(|_| ()).await;
     assert_eq!(client.put("b", "1").await.unwrap(), 2, "the first write makes revision 2");
     assert_eq!(client.put("a", "2").await.unwrap(), 3);
     assert_eq!(client.put("b", "3").await.unwrap(), 4);
@@ -63,7 +54,7 @@ async fn revisions_versions_and_ranges_are_etcds() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusals_have_etcds_codes_and_words_and_change_nothing() {
-    let (_dir, handle, mut client) = single().await;
+    let (_dir, handle, mut client) = single(|_| ()).await;
     client.put("a", "1").await.unwrap();
     client.put("a", "2").await.unwrap();
     client.kv.compact(CompactionRequest { revision: 3, physical: false }).await.unwrap();
@@ -126,7 +117,7 @@ async fn refusals_have_etcds_codes_and_words_and_change_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_takes_one_branch_and_one_revision() {
-    let (_dir, handle, mut client) = single().await;
+    let (_dir, handle, mut client) = single(|_| ()).await;
     client.put("a", "1").await.unwrap();
     let compare = |key: &'static str, target: CompareTarget, result: CompareResult, union: TargetUnion| Compare {
         result: result as i32,
@@ -174,7 +165,7 @@ async fn a_transaction_takes_one_branch_and_one_revision() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watchers_hear_everything_once_from_where_they_ask() {
-    let (_dir, handle, mut client) = single().await;
+    let (_dir, handle, mut client) = single(|_| ()).await;
     for number in 0..5 {
         client.put(&format!("k{number}"), "old").await.unwrap();
     }
@@ -203,7 +194,7 @@ async fn watchers_hear_everything_once_from_where_they_ask() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lease_takes_its_keys_with_it() {
-    let (_dir, handle, mut client) = single().await;
+    let (_dir, handle, mut client) = single(|_| ()).await;
     let granted = client.lease.lease_grant(LeaseGrantRequest { ttl: 600, id: 77 }).await.unwrap().into_inner();
     assert_eq!((granted.id, granted.ttl), (77, 600));
     for key in ["l1", "l2"] {

@@ -9,7 +9,7 @@ use balsa_process::tls::{TlsFiles, TlsIdentity};
 use balsa_proto::etcd::etcdserverpb::{
     auth_client::AuthClient, cluster_client::ClusterClient, PutRequest, RangeRequest, RangeResponse, WatchCreateRequest, WatchRequest, WatchResponse, kv_client::KvClient,
     lease_client::LeaseClient, maintenance_client::MaintenanceClient, watch_client::WatchClient,
-    watch_request::RequestUnion,
+    watch_request::RequestUnion, AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, AuthenticateRequest,
 };
 use balsa_proto::etcd::v3electionpb::election_client::ElectionClient;
 use balsa_proto::etcd::v3lockpb::lock_client::LockClient;
@@ -214,6 +214,21 @@ impl Client {
 
     pub async fn range(&mut self, request: RangeRequest) -> Result<RangeResponse, tonic::Status> {
         Ok(self.kv.range(request).await?.into_inner())
+    }
+
+    /// Adds `root` with the password `top`, and turns auth on.
+    pub async fn enable_auth(&mut self) {
+        let user = AuthUserAddRequest { name: "root".to_owned(), password: "top".to_owned(), ..Default::default() };
+        self.auth.user_add(user).await.unwrap();
+        let role = AuthUserGrantRoleRequest { user: "root".to_owned(), role: "root".to_owned() };
+        self.auth.user_grant_role(role).await.unwrap();
+        self.auth.auth_enable(AuthEnableRequest {}).await.unwrap();
+    }
+
+    /// A user's token.
+    pub async fn login(&mut self, name: &str, password: &str) -> Result<String, tonic::Status> {
+        let request = AuthenticateRequest { name: name.to_owned(), password: password.to_owned() };
+        Ok(self.auth.authenticate(request).await?.into_inner().token)
     }
 
     /// A watch stream with one watcher that was confirmed.

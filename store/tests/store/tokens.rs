@@ -2,9 +2,7 @@
 
 use std::path::Path;
 
-use balsa_proto::etcd::etcdserverpb::{
-    AuthEnableRequest, AuthRoleAddRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, AuthenticateRequest, PutRequest,
-};
+use balsa_proto::etcd::etcdserverpb::{AuthRoleAddRequest, PutRequest};
 use balsa_store::Config;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use tonic::{Code, Request, Status};
@@ -30,19 +28,6 @@ fn flag(dir: &Path, name: &str, more: &str) -> String {
     format!("jwt,pub-key={},priv-key={},sign-method=ES256{more}", public.display(), private.display())
 }
 
-async fn root(client: &mut Client) {
-    let user = AuthUserAddRequest { name: "root".to_owned(), password: "top".to_owned(), ..Default::default() };
-    client.auth.user_add(user).await.unwrap();
-    let role = AuthUserGrantRoleRequest { user: "root".to_owned(), role: "root".to_owned() };
-    client.auth.user_grant_role(role).await.unwrap();
-    client.auth.auth_enable(AuthEnableRequest {}).await.unwrap();
-}
-
-async fn login(client: &mut Client) -> Result<String, Status> {
-    let request = AuthenticateRequest { name: "root".to_owned(), password: "top".to_owned() };
-    Ok(client.auth.authenticate(request).await?.into_inner().token)
-}
-
 /// A token of our own making.
 fn forged(key: &Path, claims: &serde_json::Value) -> String {
     let key = EncodingKey::from_ec_pem(&std::fs::read(key).unwrap()).unwrap();
@@ -62,8 +47,8 @@ async fn signed_tokens_count_at_every_member_until_users_change_or_time_is_up() 
     cluster.leader().await;
     let mut client = Client::new(&cluster.url(0));
     eventually("the cluster is up", async || client.put("k", "v").await.ok()).await;
-    root(&mut client).await;
-    let token = login(&mut client).await.unwrap();
+    client.enable_auth().await;
+    let token = client.login("root", "top").await.unwrap();
     assert_eq!(token.split('.').count(), 3, "a JWT");
     for number in 0..3 {
         let mut each = Client::new(&cluster.url(number));
@@ -84,7 +69,7 @@ async fn signed_tokens_count_at_every_member_until_users_change_or_time_is_up() 
     client.auth.role_add(by(&token, AuthRoleAddRequest { name: "r".to_owned() })).await.unwrap();
     let old = client.kv.put(by(&token, put())).await.unwrap_err();
     assert_eq!(old.message(), "etcdserver: revision of auth store is old");
-    let token = login(&mut client).await.unwrap();
+    let token = client.login("root", "top").await.unwrap();
     client.kv.put(by(&token, put())).await.unwrap();
 }
 
@@ -97,9 +82,9 @@ async fn a_short_token_expires_and_keys_that_do_not_fit_refuse_the_start() {
         config.auth_token.clone_from(&short);
     })
     .await;
-    root(&mut client).await;
+    client.enable_auth().await;
     let token = eventually("a token is used in time", async || {
-        let token = login(&mut client).await.ok()?;
+        let token = client.login("root", "top").await.ok()?;
         client.kv.put(by(&token, put())).await.is_ok().then_some(token)
     })
     .await;
