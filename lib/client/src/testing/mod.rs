@@ -4,7 +4,6 @@
 //! lean on: revisions, preconditions, status apart from the rest, finalizers, graceful deletion of pods, selectors,
 //! watches with initial events, 410 after compaction. It validates and defaults nothing.
 
-mod merge;
 mod service;
 mod store;
 

@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status};
 use wire::watch_event::Type;
 
 use super::Shared;
-use super::store::{Entry, text};
+use super::store::{Entry, strategic, text};
 use crate::error::to_status;
 
 #[derive(Clone)]
@@ -247,7 +247,7 @@ impl wire::api_server::Api for Service {
             match kind {
                 wire::patch_request::Type::Merge => new = balsa_api::patch::merge(&new, &patch),
                 wire::patch_request::Type::StrategicMerge | wire::patch_request::Type::Apply => {
-                    super::merge::strategic(&mut new, &patch);
+                    new = strategic(&resource, &new, &patch)?;
                 }
                 wire::patch_request::Type::Json | wire::patch_request::Type::Unspecified => {
                     return Err(ApiError::unsupported_media_type("the apiserver double does not know this patch type"));

@@ -37,6 +37,14 @@ pub(super) fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
+/// Applies a strategic merge patch. A custom resource has no merge keys, so its lists are replaced.
+pub(super) fn strategic(resource: &GroupVersionResource, object: &Value, patch: &Value) -> ApiResult<Value> {
+    match balsa_api::kinds::find(&resource.group, &resource.version, &resource.resource) {
+        Some(kind) => balsa_api::patch::strategic::apply(kind, object, patch),
+        None => Ok(balsa_api::patch::merge(object, patch)),
+    }
+}
+
 fn has_items(value: &Value, pointer: &str) -> bool {
     value.pointer(pointer).and_then(Value::as_array).is_some_and(|items| !items.is_empty())
 }
@@ -213,7 +221,7 @@ impl Store {
             _ => None,
         };
         if let Some(finalizer) = finalizer {
-            super::merge::strategic(&mut object, &json!({"metadata": {"finalizers": [finalizer]}}));
+            object = strategic(resource, &object, &json!({"metadata": {"finalizers": [finalizer]}}))?;
         }
         let over = matches!(text(&object, "/status/phase"), "Succeeded" | "Failed");
         let grace = match resource.resource.as_str() {
@@ -255,7 +263,7 @@ impl Store {
         }
         pod["spec"]["nodeName"] = json!(request.node);
         let condition = json!({"type": "PodScheduled", "status": "True", "lastTransitionTime": now(), "reason": null, "message": null});
-        super::merge::strategic(&mut pod, &json!({"status": {"conditions": [condition]}}));
+        let pod = strategic(&pods, &pod, &json!({"status": {"conditions": [condition]}}))?;
         self.write(key(&pods, &request.namespace, &request.pod), pod);
         Ok(())
     }
