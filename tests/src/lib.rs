@@ -17,6 +17,7 @@ pub use wait::{wait_for, wait_output, wait_success, wait_text, wait_until};
 pub mod chaos;
 pub mod doc_references;
 pub mod http;
+pub mod image;
 pub mod laptop;
 pub mod module_cycles;
 pub mod other_user;

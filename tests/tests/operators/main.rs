@@ -1,16 +1,12 @@
 //! `balsa chaos operator`: the guide's example, an operator with planted bugs, and searches that cannot run or are killed.
 
-#[allow(dead_code, reason = "the suite `software` uses the rest")]
-#[path = "../software/image.rs"]
-mod image;
-
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use balsa_tests::chaos::{Bench, Run, example};
+use balsa_tests::image::{Image, PYTHON};
 use balsa_tests::{Background, docker, program, repository, run, wait_for, wait_until};
-use image::{Image, PYTHON};
 
 /// The operators here retry at once, so a search need not wait as long as by default.
 const QUICK: [&str; 4] = ["--settle", "3s", "--within", "15s"];

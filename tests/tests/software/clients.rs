@@ -8,11 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use balsa_databases::{Answer, Client, Level, Login, Outcome, Protocol, Request, Settings};
+use balsa_tests::image::Postgres;
 use balsa_tests::{Background, run, wait_for, wait_until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-
-use crate::image::Postgres;
 
 const PASSWORD: &str = "s3cret";
 const LIMIT: Duration = Duration::from_secs(60);

@@ -2,8 +2,7 @@
 
 use balsa_tests::Cluster;
 use balsa_tests::chaos::{Bench, Run, example};
-
-use crate::image::{Image, Postgres};
+use balsa_tests::image::{Image, Postgres};
 
 const PASSWORD: &str = "s3cret-word";
 const LOST: &str = "were lost";

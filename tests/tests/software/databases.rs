@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
+use balsa_tests::image::{Image, Postgres};
 use balsa_tests::laptop::Laptop;
 use balsa_tests::snapshot::{Snapshot, claim, pod_with_claim};
 use balsa_tests::{repository, wait_for};
 use serde_json::json;
-
-use crate::image::{Image, Postgres};
 
 const IMAGE: &str = "balsa-test-databases:1";
 /// New commits that each database has before a save.

@@ -2,8 +2,7 @@
 
 use balsa_tests::Cluster;
 use balsa_tests::chaos::Bench;
-
-use crate::image::{Image, PYTHON};
+use balsa_tests::image::{Image, PYTHON};
 
 const KILL: &str = "fault: kill, target: 'pod:store-0'";
 const POWER_LOSS: &str = "fault: power-loss, target: 'pod:store-0'";

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use balsa_tests::image::Image;
 use balsa_tests::laptop::{Laptop, SMALL};
 use balsa_tests::snapshot::{Snapshot, claim, pod_with_claim};
 use balsa_tests::{Said, run, wait_for};
@@ -14,7 +15,6 @@ use serde_json::json;
 
 use crate::argo_cd;
 use crate::bed::{Bed, USER};
-use crate::image::Image;
 
 const IMAGE: &str = "balsa-test-argocd:1";
 const REDIS_IMAGE: &str = "balsa-test-redis:1";

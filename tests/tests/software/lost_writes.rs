@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 
 use balsa_tests::Cluster;
 use balsa_tests::chaos::{Bench, example};
-
-use crate::image::{Image, PYTHON, Postgres};
+use balsa_tests::image::{Image, PYTHON, Postgres};
 
 const LOST: &str = " lost: ";
 

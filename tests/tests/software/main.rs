@@ -9,7 +9,6 @@ mod data;
 mod databases;
 mod defects;
 mod gitops;
-mod image;
 mod isolation;
 mod lost_writes;
 mod spark;

@@ -5,45 +5,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use balsa_tests::{Background, Cluster, docker, repository, run, wait_for, wait_until};
+use balsa_tests::image::Image;
+use balsa_tests::{Background, Cluster, repository, run, wait_for, wait_until};
 use serde_json::{Value, json};
 
 const VERSION: &str = "4.3.0";
 const IMAGE: &str = "balsa-test-spark:1";
 const NAMESPACE: &str = "spark";
 const NUMBERS: u64 = 100_000;
-
-/// Builds the image `$2` without a registry: Spark from the folder `$1`, and this machine's Java, Python and bash, on busybox.
-const BUILD: &str = r#"
-set -e
-root=$(mktemp -d)
-trap 'rm -rf "$root"' EXIT
-mkdir -p "$root/opt/java" "$root/usr/bin"
-java=$(java -XshowSettings:properties -version 2>&1 | sed -n 's/^ *java.home = //p')
-library=$(/usr/bin/python3 -c 'import os; print(os.path.dirname(os.__file__))')
-# A distribution's JDK has links into /etc, and some that lead nowhere.
-(cd "$java" && find -L bin conf lib -type f -exec cp --parents -t "$root/opt/java" {} +)
-cp /usr/bin/python3 "$(command -v bash)" "$root/usr/bin"
-ln -s /bin/env "$root/usr/bin/env"
-cp -r --parents "$library" "$root"
-needed=$(ldd "$root"/usr/bin/bash /usr/bin/python3 "$library"/lib-dynload/*.so "$java"/bin/java "$java"/lib/server/libjvm.so)
-cp --parents $(echo "$needed" | grep -o '/[^ ]* (' | tr -d '(' | sort -u) "$root"
-# Some libraries are outside the folders that the loader searches by itself.
-cp --parents /etc/ld.so.cache "$root"
-# Native code inside Spark's jars needs these.
-libc=$(dirname "$(echo "$needed" | grep -m 1 -o '/[^ ]*/libc\.so\.6')")
-cp --parents "$libc/libpthread.so.0" "$libc/libdl.so.2" "$libc/librt.so.1" "$root"
-cp -r "$1" "$root/opt/spark"
-cp entrypoint.sh job.py "$root/opt"
-cat >"$root/Dockerfile" <<END
-FROM balsa/busybox:1
-COPY . /
-ENV JAVA_HOME=/opt/java SPARK_HOME=/opt/spark PATH=/usr/bin:/bin
-WORKDIR /tmp
-ENTRYPOINT ["/opt/entrypoint.sh"]
-END
-docker build --quiet --tag "$2" "$root"
-"#;
 
 /// Spark's folder, installed under target/ once; `None` if the test has to be skipped.
 fn spark_home() -> Option<PathBuf> {
@@ -61,21 +30,11 @@ fn spark_home() -> Option<PathBuf> {
     Some(home)
 }
 
-/// Removed when dropped: it has nearly 1 GB.
-struct Image;
-
-impl Image {
-    fn build(spark: &Path) -> Self {
-        let sources = repository().join("tests/tests/software");
-        run(Command::new("sh").args(["-c", BUILD, "sh"]).arg(spark).arg(IMAGE).current_dir(sources)).expect_success();
-        Self
-    }
-}
-
-impl Drop for Image {
-    fn drop(&mut self) {
-        docker(&["rmi", IMAGE]);
-    }
+/// It has nearly 1 GB.
+fn build_image(spark: &Path) -> Image {
+    let sources = repository().join("tests/tests/software");
+    run(Command::new("sh").arg("spark-image.sh").arg(spark).arg(IMAGE).current_dir(sources)).expect_success();
+    Image(IMAGE.to_owned())
 }
 
 fn submit_command(cluster: &Cluster, spark: &Path) -> Command {
@@ -123,7 +82,7 @@ fn a_job_runs_in_cluster_mode_to_its_end() {
         return;
     }
     let Some(spark) = spark_home() else { return };
-    let _image = Image::build(&spark);
+    let _image = build_image(&spark);
     let cluster = Cluster::under_test();
     let _namespace = cluster.namespace(NAMESPACE);
     // The binding that Spark's manual asks for.

@@ -1,9 +1,8 @@
 //! Checks of requests, commands and readiness, and the experiment that is written without a file.
 
 use balsa_tests::chaos::{Bench, Run};
+use balsa_tests::image::Image;
 use serde_json::{Value, json};
-
-use crate::image::Image;
 
 const SERVE: &str = "httpd -f -p 8080 -h /www & wait";
 

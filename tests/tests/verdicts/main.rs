@@ -6,7 +6,4 @@ mod clock;
 mod disks;
 mod faults;
 mod histories;
-#[allow(dead_code, reason = "the suite `software` uses the rest")]
-#[path = "../software/image.rs"]
-mod image;
 mod search;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use balsa_tests::{docker, run};
+use crate::{docker, run};
 
 /// Debian and Ubuntu have a folder for each version here.
 const POSTGRES_VERSIONS: &str = "/usr/lib/postgresql";
@@ -36,14 +36,19 @@ printf 'FROM balsa/busybox:1\nCOPY . /\n%s\n' "$INSTRUCTIONS" >"$root/Dockerfile
 docker build --quiet --network none --tag "$0" "$root"
 "#;
 
+/// `content` has names of programs, which go to /usr/local/bin, absolute paths, and pairs as in `/here:/there`.
+/// `instructions` end the Dockerfile.
+pub fn build(tag: &str, content: &[&str], instructions: &str) {
+    run(Command::new("sh").args(["-c", BUILD, tag]).args(content).env("INSTRUCTIONS", instructions)).expect_success();
+}
+
 /// Removed when dropped.
-pub struct Image(String);
+pub struct Image(pub String);
 
 impl Image {
-    /// `content` has names of programs, which go to /usr/local/bin, absolute paths, and pairs as in `/here:/there`.
-    /// `instructions` end the Dockerfile.
+    /// See [`build`].
     pub fn build(tag: &str, content: &[&str], instructions: &str) -> Self {
-        run(Command::new("sh").args(["-c", BUILD, tag]).args(content).env("INSTRUCTIONS", instructions)).expect_success();
+        build(tag, content, instructions);
         Self(tag.to_owned())
     }
 }
