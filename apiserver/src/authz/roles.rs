@@ -11,61 +11,7 @@ const GROUP: &str = "rbac.authorization.k8s.io";
 /// Balsa's own, in the same notation. The controllers of one process share one identity, where Kubernetes gives each
 /// its ServiceAccount: garbage collection, namespaces and aggregation touch every kind. A node agent is the node's
 /// proxy and its network too: it routes to the other nodes' pods and carries out policies that choose pods anywhere.
-const OWN: &str = "\
-ClusterRole balsa:controllers
-  * * *
-  * at *
-ClusterRoleBinding balsa:controllers
-  role ClusterRole/balsa:controllers
-  subject User system:kube-controller-manager
-ClusterRole balsa:scheduler
-  get,list,watch core namespaces
-  get core,events.k8s.io events
-ClusterRoleBinding balsa:scheduler
-  role ClusterRole/balsa:scheduler
-  subject User system:kube-scheduler
-ClusterRole balsa:door
-  list,watch core nodes,services
-  list,watch discovery.k8s.io endpointslices
-  list,watch networking.k8s.io ingresses
-  create,get,patch,update core,events.k8s.io events
-ClusterRoleBinding balsa:door
-  role ClusterRole/balsa:door
-  subject User balsa:door
-ClusterRole balsa:page
-  create,delete,get,list core pods
-  list,patch core nodes
-  get core nodes/proxy,pods/log
-  create,delete,get,patch apps deployments balsa-demo
-  create,delete,get,patch core services balsa-demo
-ClusterRoleBinding balsa:page
-  role ClusterRole/balsa:page
-  subject User balsa:page
-ClusterRole balsa:aggregated-metrics-reader
-  label rbac.authorization.k8s.io/aggregate-to-admin=true
-  label rbac.authorization.k8s.io/aggregate-to-edit=true
-  label rbac.authorization.k8s.io/aggregate-to-view=true
-  get,list,watch metrics.k8s.io nodes,pods
-ClusterRole balsa:node-proxier
-  get,list,watch core endpoints,namespaces,nodes,pods,services
-  get,list,watch discovery.k8s.io endpointslices
-  get,list,watch networking.k8s.io networkpolicies
-  get core,events.k8s.io events
-ClusterRoleBinding balsa:node-proxier
-  role ClusterRole/balsa:node-proxier
-  subject Group system:nodes
-Role kube-system/balsa:dns
-  get,list,watch core configmaps balsa-ingress-hosts,coredns,coredns-custom
-RoleBinding kube-system/balsa:dns
-  role Role/balsa:dns
-  subject Group system:nodes
-Role kube-system/balsa:door
-  list,watch core configmaps balsa-sites
-  create,patch core configmaps balsa-ingress-hosts
-RoleBinding kube-system/balsa:door
-  role Role/balsa:door
-  subject User balsa:door
-";
+const OWN: &str = include_str!("../../data/own-roles.txt");
 
 fn own_words(list: &str) -> Vec<Value> {
     list.split(',').map(|word| Value::from(if word == "core" { "" } else { word })).collect()
