@@ -150,7 +150,9 @@ impl Kind {
             Self::Silence => pods.is_none(),
             Self::ClockSkew => target.role() != Some(Role::Observer),
             Self::Delete | Self::DnsError | Self::Stress | Self::Exec => pods.is_some(),
-            _ => pods.is_some_and(|pods| matches!(pods.by, By::ServiceAccount(_))),
+            Self::ApiError | Self::ApiDelay | Self::LostAnswer | Self::StaleWatch | Self::BrokenWatch | Self::KillAfterWrite => {
+                pods.is_some_and(|pods| matches!(pods.by, By::ServiceAccount(_)))
+            }
         }
     }
 

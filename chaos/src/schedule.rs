@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use clap::ValueEnum as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
@@ -42,8 +41,13 @@ pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) ->
     }
     let mut kinds = only.to_vec();
     if only.is_empty() {
-        let is_usual = |kind: &Kind| !matches!(kind, Kind::EngineRestart | Kind::Silence) && !kind.needs_target();
-        kinds.extend(Kind::value_variants().iter().filter(|kind| is_usual(kind) && fits(kind)));
+        // Never extend this list: every seed would get another schedule.
+        use Kind::{
+            ClockSkew, Delay, DiskFull, HuntLeader, Kill, KillAll, Loss, NodeLost, Partition, PartitionOneWay, Pause, SlowDisk,
+        };
+        let usual =
+            [Kill, KillAll, Pause, Partition, PartitionOneWay, Delay, Loss, DiskFull, SlowDisk, ClockSkew, NodeLost, HuntLeader];
+        kinds.extend(usual.iter().filter(|kind| fits(kind)));
     }
     kinds.shuffle(&mut rng);
     let is_unrestricted = only.is_empty() && targets.is_empty();

@@ -22,8 +22,23 @@ pub enum PlugIn {
     TaintNodesByCondition,
 }
 
-/// The plug-ins that are on. Only `PodNodeSelector` is off by default.
+/// Those that are on without a flag. The help of `--enable-admission-plugins` names the others.
+const DEFAULT: [PlugIn; 11] = [
+    PlugIn::DefaultTolerationSeconds,
+    PlugIn::LimitRanger,
+    PlugIn::NamespaceLifecycle,
+    PlugIn::NodeRestriction,
+    PlugIn::PodSecurity,
+    PlugIn::Priority,
+    PlugIn::ResourceQuota,
+    PlugIn::RuntimeClass,
+    PlugIn::ServiceAccount,
+    PlugIn::StorageObjectInUseProtection,
+    PlugIn::TaintNodesByCondition,
+];
+
+/// The plug-ins that are on.
 pub fn enabled(enable: &[PlugIn], disable: &[PlugIn]) -> Vec<PlugIn> {
-    let is_on = |one: &PlugIn| enable.contains(one) || *one != PlugIn::PodNodeSelector && !disable.contains(one);
+    let is_on = |one: &PlugIn| enable.contains(one) || DEFAULT.contains(one) && !disable.contains(one);
     PlugIn::value_variants().iter().copied().chain([PlugIn::NodeRestriction]).filter(is_on).collect()
 }

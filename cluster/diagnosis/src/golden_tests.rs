@@ -496,7 +496,7 @@ fn every_rule_has_its_case() {
         case.contains(&format!("[{name}]")) || case.contains("# Passes on") && case.contains("]\n")
     };
     let missing: Vec<&str> = RULES.iter().copied().flatten().map(|rule| rule.name).filter(|name| !is_shown(name)).collect();
-    assert_eq!(missing, [""; 0]);
+    assert_eq!(missing, [""; 0], "these rules need a file in testcases/rules/, with its output: see testcases/README.md");
 }
 
 /// Replaces every text that a user or a program can choose.
@@ -524,7 +524,8 @@ fn no_text_of_a_case_can_forge_a_line_or_move_the_cursor() {
         );
         escaped += usize::from(output.contains("\\x1b"));
     }
-    assert!(escaped > 30, "{escaped}");
+    let is_selection = std::env::var_os("BALSA_CASE").is_some();
+    assert!(escaped > 30 || is_selection, "only {escaped} cases show an escaped text");
 }
 
 #[test]
