@@ -34,14 +34,10 @@ use crate::replica::{Applied, Parts, Replica};
 use crate::server::{serve_clients, serve_peers};
 use crate::{compaction, corruption, first_start, jwt, reclaim, simulated};
 
-/// A running replica and its addresses.
+/// A running replica and its address.
 pub struct Handle {
     /// etcd v3.
     pub client_addr: SocketAddr,
-    /// Raft.
-    pub peer_addr: SocketAddr,
-    /// Health and metrics.
-    pub metrics_addr: SocketAddr,
     /// The replica itself.
     pub replica: Arc<Replica>,
     stop: CancellationToken,
@@ -113,7 +109,7 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     };
     let client = net::listen(config.listen_client).await?;
     let metrics_port = net::listen(config.listen_metrics).await?;
-    let (client_addr, metrics_addr) = (client.local_addr()?, metrics_port.local_addr()?);
+    let client_addr = client.local_addr()?;
 
     let mut registry = Registry::default();
     let metrics = Metrics::new(&mut registry);
@@ -191,7 +187,7 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
             None => Ok(()),
         }
     });
-    Ok(Handle { client_addr, peer_addr, metrics_addr, replica, stop, tasks })
+    Ok(Handle { client_addr, replica, stop, tasks })
 }
 
 /// A planned stop leaves everything flushed, so that the next start has nothing to replay.

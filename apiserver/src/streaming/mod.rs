@@ -32,8 +32,6 @@ use futures::stream::BoxStream;
 use http::{Request, Response, StatusCode};
 use k8s_openapi::api::core::v1::Pod;
 use tokio_tungstenite::tungstenite::Message;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use forward::Destination;
 use node::{Address, Nodes};
@@ -73,21 +71,12 @@ pub struct StreamTarget {
 #[derive(Debug)]
 pub struct Streaming {
     nodes: Arc<Nodes>,
-    tasks: TaskTracker,
-    stop: CancellationToken,
 }
 
 impl Streaming {
     /// `identity` is what node agents are shown; without one they are spoken to in plaintext (loopback tests).
     pub fn new(identity: Option<TlsIdentity>) -> Self {
-        Self { nodes: Arc::new(Nodes::new(identity)), tasks: TaskTracker::new(), stop: CancellationToken::new() }
-    }
-
-    /// Ends every stream; for the end of the process.
-    pub async fn close(&self) {
-        self.stop.cancel();
-        self.tasks.close();
-        self.tasks.wait().await;
+        Self { nodes: Arc::new(Nodes::new(identity)) }
     }
 
     /// Answers `request`, which must be the one that hyper's server handed out: its connection may become a stream.
@@ -108,12 +97,11 @@ impl Streaming {
 
     /// Runs a stream on its own until it ends or the process does.
     pub(crate) fn spawn(&self, stream: impl Future<Output = ()> + Send + 'static) {
-        let stop = self.stop.clone();
-        balsa_process::task::spawn(self.tasks.track_future(async move {
-            if let Some(Err(panic)) = stop.run_until_cancelled(panic::contain(Unit::Request, Box::pin(stream))).await {
+        balsa_process::task::spawn(async move {
+            if let Err(panic) = panic::contain(Unit::Request, Box::pin(stream)).await {
                 tracing::error!(%panic, "stream failed");
             }
-        }));
+        });
     }
 
     /// Serves a watch's events in a WebSocket. The subprotocol changes nothing, but a browser wants its offer confirmed.

@@ -1,7 +1,7 @@
 //! Pure facts about a pod: active, ready, available, and when it will be.
 
 pub use balsa_api::pod::{condition, is_ready, is_terminal as is_finished};
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::jiff::Timestamp;
 
 use super::time;
@@ -82,22 +82,4 @@ pub fn max_restarts(pod: &Pod) -> (i32, i32) {
 /// When it was created; the beginning of time where it is not known.
 pub fn created(pod: &Pod) -> Timestamp {
     pod.metadata.creation_timestamp.as_ref().map_or(Timestamp::UNIX_EPOCH, |time| time.0)
-}
-
-/// Sets a condition in the list, keeping the transition time where the status stays. Says whether anything changed.
-pub fn set_condition(conditions: &mut Vec<PodCondition>, mut condition: PodCondition) -> bool {
-    match conditions.iter_mut().find(|present| present.type_ == condition.type_) {
-        None => {
-            conditions.push(condition);
-            true
-        }
-        Some(present) => {
-            if present.status == condition.status {
-                condition.last_transition_time.clone_from(&present.last_transition_time);
-            }
-            let changed = *present != condition;
-            *present = condition;
-            changed
-        }
-    }
 }

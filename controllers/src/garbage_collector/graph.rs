@@ -162,13 +162,9 @@ impl Graph {
     }
 
     /// How many objects are known.
+    #[cfg(test)]
     pub fn len(&self) -> usize {
         self.vertices.len()
-    }
-
-    /// Whether nothing is known.
-    pub fn is_empty(&self) -> bool {
-        self.vertices.is_empty()
     }
 
     fn unlink<'r>(&mut self, uid: &str, owners: impl Iterator<Item = &'r OwnerReference>) {

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
-use tokio::task::{AbortHandle, Id, JoinError, JoinHandle};
+use tokio::task::{AbortHandle, JoinError, JoinHandle};
 
 use crate::simulation;
 
@@ -71,10 +71,6 @@ impl<T: Send + 'static> JoinSet<T> {
 
     pub async fn join_next(&mut self) -> Option<Result<T, JoinError>> {
         self.0.join_next().await
-    }
-
-    pub async fn join_next_with_id(&mut self) -> Option<Result<(Id, T), JoinError>> {
-        self.0.join_next_with_id().await
     }
 
     pub fn try_join_next(&mut self) -> Option<Result<T, JoinError>> {

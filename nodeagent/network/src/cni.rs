@@ -1,7 +1,7 @@
 //! Running CNI plugins.
 
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -141,7 +141,10 @@ impl Plugins {
     async fn run(&self, plugin: &str, command: &str, request: &Request, input: &Value) -> Result<Option<Value>, String> {
         let program = self.find(plugin)?;
         let path = self.bin.iter().map(|dir| dir.to_string_lossy()).collect::<Vec<_>>().join(":");
-        let run = run_program(&program, request.environment(command, &path), input.to_string());
+        let mut process = Command::new(program);
+        process.env_clear().envs(request.environment(command, &path));
+        let input = input.to_string();
+        let run = run_with_input(&mut process, &input);
         let output = tokio::time::timeout(DEADLINE, run)
             .await
             .map_err(|_| format!("plugin type={plugin:?} did not end in {DEADLINE:?}"))?
@@ -157,21 +160,11 @@ impl Plugins {
     }
 }
 
-async fn run_program(
-    program: &Path,
-    environment: Vec<(&'static str, String)>,
-    input: String,
-) -> std::io::Result<std::process::Output> {
-    let mut child = Command::new(program)
-        .env_clear()
-        .envs(environment)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()?;
+/// Runs a program to its end, with `input` on its standard input. It is killed if this is dropped.
+pub(crate) async fn run_with_input(command: &mut Command, input: &str) -> std::io::Result<std::process::Output> {
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()?;
     if let Some(mut stdin) = child.stdin.take() {
-        // A plugin may answer without reading to the end.
+        // It may answer without reading to the end.
         match stdin.write_all(input.as_bytes()).await {
             Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => return Err(error),
             _ => {}

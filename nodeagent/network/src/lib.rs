@@ -513,29 +513,6 @@ impl Network {
         self.records.get(id).map(|record| record.ips).filter(|ips| !ips.is_empty())
     }
 
-    /// Removes rules and routes. Needed only on the host's network; a holder's disappear with its namespace.
-    pub async fn stop(&self) -> RuntimeResult<()> {
-        let mut tables = self.applying.lock().await;
-        for range in self.config.cluster_cidr.iter() {
-            let others = [self.service_table(), self.policy_table(), self.dns_policy_table(), self.outcome_table()];
-            for table in [&self.config.table].into_iter().chain(&others) {
-                nft::delete(range.family(), table).await.map_err(RuntimeError::Network)?;
-            }
-        }
-        tables.forget();
-        let own: Vec<Cidr> = self.wanted_routes().into_iter().map(|route| route.destination).collect();
-        routes::remove(&own).await.map_err(RuntimeError::Network)?;
-        if self.config.shares_host {
-            routes::release(&self.config.dns).await.map_err(RuntimeError::Network)?;
-            let pod_cidr = self.state.lock().pod_cidr;
-            for range in pod_cidr.into_iter().flat_map(Cidrs::iter) {
-                sysctl::forget_pods(range).await;
-            }
-        }
-        *self.state.lock() = State::default();
-        Ok(())
-    }
-
     /// Whether the sandbox's veth exists, has its address, and has its peer in this namespace.
     async fn is_wired(&self, record: &Record, pid: i32) -> bool {
         if record.ips.is_empty() {

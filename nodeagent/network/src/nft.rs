@@ -6,11 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::IpAddr;
-use std::process::Stdio;
 use std::time::Duration;
 
 use balsa_api::cidr::{Cidr, Family};
-use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
 use super::records::Record;
@@ -227,19 +225,8 @@ pub async fn delete(family: Family, table: &str) -> Result<(), String> {
 }
 
 async fn run(arguments: &[&str], input: &str) -> Result<String, String> {
-    let run = async {
-        let mut child = Command::new("nft")
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()?;
-        if let Some(mut stdin) = child.stdin.take() {
-            stdin.write_all(input.as_bytes()).await?;
-        }
-        child.wait_with_output().await
-    };
+    let mut command = Command::new("nft");
+    let run = super::cni::run_with_input(command.args(arguments), input);
     let output = tokio::time::timeout(DEADLINE, run)
         .await
         .map_err(|_| format!("nft did not end in {DEADLINE:?}"))?

@@ -76,15 +76,6 @@ fn is_stale(there: Route, wanted: &[Route]) -> bool {
     !wanted.iter().any(|route| route.destination == there.destination)
 }
 
-/// Removes ours of these ranges.
-pub async fn remove(ranges: &[Cidr]) -> Result<(), String> {
-    let handle = connect()?;
-    for (_, message) in ours(&handle).await?.into_iter().filter(|(route, _)| ranges.contains(&route.destination)) {
-        handle.route().del(message).execute().await.map_err(|error| format!("removing a route: {error}"))?;
-    }
-    Ok(())
-}
-
 /// Removes an interface. Idempotent.
 pub async fn remove_link(name: &str) -> Result<(), String> {
     let handle = connect()?;

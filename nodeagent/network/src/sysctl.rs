@@ -84,15 +84,6 @@ pub async fn let_pods_through(pods: Cidr) {
     }
 }
 
-/// Removes the two rules.
-pub async fn forget_pods(pods: Cidr) {
-    for rule in pod_rules(pods) {
-        if let Err(error) = iptables(pods.family(), "-D", &rule).await {
-            tracing::debug!(%pods, error, "no rule of the host's firewall to remove");
-        }
-    }
-}
-
 pub(crate) fn pod_rules(pods: Cidr) -> [Vec<String>; 2] {
     let rule = |end: &str| ["FORWARD", end, &pods.to_string(), "-j", "ACCEPT"].map(str::to_owned).to_vec();
     [rule("-s"), rule("-d")]

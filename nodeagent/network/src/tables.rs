@@ -108,11 +108,6 @@ impl Tables {
             delete_flows(move || conntrack::forget_ports(&ports, &local, family)).await;
         }
     }
-
-    /// Invalidates the cache of written tables.
-    pub fn forget(&mut self) {
-        *self = Self::default();
-    }
 }
 
 async fn delete_flows(delete: impl FnOnce() -> Result<usize, String> + Send + 'static) {

@@ -2,6 +2,7 @@
 //!
 //! Pure. Where container and pod disagree, the container wins.
 
+use balsa_api::kinds::pod::security::sysctl_name;
 use k8s_openapi::api::core::v1::{Capabilities, Container, Pod, PodSecurityContext, SeccompProfile, SecurityContext};
 
 use crate::runtime::Security;
@@ -176,7 +177,7 @@ pub fn forbidden_sysctl(pod: &Pod, allowed: &[String]) -> Option<String> {
         "net" => view::host_network(pod),
         _ => spec.host_ipc == Some(true),
     };
-    sysctls.map(|sysctl| dotted(&sysctl.name)).find_map(|name| {
+    sysctls.map(|sysctl| sysctl_name(&sysctl.name)).find_map(|name| {
         let listed = SAFE_SYSCTLS.contains(&name.as_str()) || allowed.iter().any(|pattern| sysctl_fits(pattern, &name));
         let namespace = NAMESPACED.iter().find(|(start, _)| name.starts_with(start)).map(|(_, namespace)| *namespace);
         match namespace.filter(|_| listed) {
@@ -186,23 +187,8 @@ pub fn forbidden_sysctl(pod: &Pod, allowed: &[String]) -> Option<String> {
     })
 }
 
-/// A sysctl's name with dots between its parts. Where the first separator is a slash, dots are part of a name.
-fn dotted(name: &str) -> String {
-    match name.find(['.', '/']) {
-        Some(at) if name[at..].starts_with('/') => name
-            .chars()
-            .map(|c| match c {
-                '/' => '.',
-                '.' => '/',
-                other => other,
-            })
-            .collect(),
-        _ => name.to_owned(),
-    }
-}
-
 fn sysctl_fits(pattern: &str, name: &str) -> bool {
-    let pattern = dotted(pattern);
+    let pattern = sysctl_name(pattern);
     pattern.strip_suffix('*').map_or(pattern == name, |start| name.starts_with(start))
 }
 

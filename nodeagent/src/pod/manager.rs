@@ -42,8 +42,6 @@ pub struct Snapshot {
 }
 
 struct Handle {
-    /// Namespace and name of the pod.
-    name: String,
     desired: watch::Sender<Desired>,
     listed: watch::Sender<Snapshot>,
     events: mpsc::Sender<RuntimeEvent>,
@@ -227,7 +225,6 @@ impl Manager {
         let snapshot = self.last.get(&uid).cloned();
         let nothing = Snapshot { began: Instant::now(), sandboxes: Vec::new(), containers: Vec::new() };
         let snapshot = snapshot.unwrap_or(nothing);
-        let full_name = format!("{}/{}", view::namespace(&pod), view::name(&pod));
         let (desired, hear_desired) = watch::channel(Desired { pod, gone: false });
         let (listed, hear_listed) = watch::channel(snapshot);
         let (events, hear_events) = mpsc::channel(64);
@@ -238,7 +235,7 @@ impl Manager {
             supervise::run(shared, inbox).await;
             name
         });
-        self.handles.insert(uid, Handle { name: full_name, desired, listed, events });
+        self.handles.insert(uid, Handle { desired, listed, events });
     }
 
     fn ended(&mut self, done: Result<String, tokio::task::JoinError>) {
@@ -332,20 +329,5 @@ impl Manager {
                 uid
             });
         }
-    }
-
-    /// How many pods have a worker.
-    pub fn len(&self) -> usize {
-        self.handles.len()
-    }
-
-    /// Whether none has.
-    pub fn is_empty(&self) -> bool {
-        self.handles.is_empty()
-    }
-
-    /// Namespaces and names of pods with a worker.
-    pub fn names(&self) -> Vec<String> {
-        self.handles.values().map(|handle| handle.name.clone()).collect()
     }
 }

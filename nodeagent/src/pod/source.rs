@@ -43,11 +43,6 @@ impl PodSource {
         }
     }
 
-    /// Returns when all pods have been heard of once.
-    pub async fn synced(&self) {
-        self.informer.synced().await;
-    }
-
     /// Returns when all pods have been heard of once; holds nothing of this.
     pub fn known(&self) -> impl Future<Output = ()> + use<> {
         let informer = self.informer.clone();

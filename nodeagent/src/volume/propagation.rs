@@ -4,11 +4,10 @@
 //! It is done in the host's mount namespace by a thread of its own, which ends with it: a thread that has another mount
 //! namespace than the process can do nothing else.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use balsa_disk::machine;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use nix::sched::{CloneFlags, setns, unshare};
 
 use crate::files::table::moved;
 use crate::runtime::host::{machine_process, machine_root, mount_point, mounts_below, on_host};
@@ -46,11 +45,11 @@ pub fn share(path: &Path) -> Result<(), String> {
     if is_shared(path) {
         return Ok(());
     }
-    let shared = in_host_namespace(|| {
+    let shared = machine::enter(|| {
         mount(Some(path), path, NONE, MsFlags::MS_BIND, NONE)?;
         Ok(mount(NONE, path, NONE, MsFlags::MS_SHARED | MsFlags::MS_REC, NONE)?)
     });
-    shared.map_err(|error| format!("the directory cannot be shared: {error}"))
+    shared.map_err(|error| format!("the directory cannot be shared: {error:#}"))
 }
 
 /// Mounts a folder at `point` on the host, unless that has a mount.
@@ -58,36 +57,25 @@ pub fn bind(folder: &Path, point: &Path) -> Result<(), String> {
     if !mounted_below(point).is_empty() {
         return Ok(());
     }
-    let bound = in_host_namespace(|| {
+    let bound = machine::enter(|| {
         std::fs::create_dir_all(point)?;
         Ok(mount(Some(folder), point, NONE, MsFlags::MS_BIND, NONE)?)
     });
-    bound.map_err(|error| format!("cannot mount {}: {error}", point.display()))
+    bound.map_err(|error| format!("cannot mount {}: {error:#}", point.display()))
 }
 
 /// Unmounts what the host has below a folder, except the mounts to `keep`.
 pub fn unmount_below(folder: &Path, keep: fn(&Path) -> bool) -> Result<(), String> {
     while let Some(point) = mounted_below(folder).iter().find(|point| !keep(&moved(point, Path::new("/"), machine_root()))) {
-        let unmounted = in_host_namespace(|| {
+        let unmounted = machine::enter(|| {
             umount2(point, MntFlags::MNT_DETACH)?;
             // This also detaches the copies in containers that started later, such as this agent's.
             std::fs::remove_dir(point).ok();
             Ok(())
         });
-        unmounted.map_err(|error| format!("cannot unmount {}: {error}", point.display()))?;
+        unmounted.map_err(|error| format!("cannot unmount {}: {error:#}", point.display()))?;
     }
     Ok(())
-}
-
-fn in_host_namespace(work: impl FnOnce() -> std::io::Result<()> + Send) -> std::io::Result<()> {
-    let host = File::open(machine_process().join("ns/mnt"))?;
-    let entered = || {
-        // A thread that shares its working directory with others may not change its mount namespace.
-        unshare(CloneFlags::CLONE_FS)?;
-        setns(host, CloneFlags::CLONE_NEWNS)?;
-        work()
-    };
-    std::thread::scope(|scope| scope.spawn(entered).join()).map_err(|_| std::io::Error::other("its thread panicked"))?
 }
 
 #[cfg(test)]

@@ -42,11 +42,4 @@ pub enum ClusterChange<'c> {
 }
 
 impl<'c> ClusterChange<'c> {
-    /// The node that is new or changed.
-    pub fn node(&self) -> Option<&'c NodeInfo> {
-        match self {
-            Self::NodeAdded(node) | Self::NodeUpdated(node, _) => Some(node),
-            _ => None,
-        }
-    }
 }

@@ -2,7 +2,7 @@
 
 use super::{Profile, Verdict};
 use crate::cycle;
-use crate::model::{Assigned, NodeInfo, PodInfo, Snapshot};
+use crate::model::{Assigned, PodInfo, Snapshot};
 
 /// The cluster, with pods taken away for a while. What was not put back is put back at the end.
 pub struct Trial<'t> {
@@ -20,11 +20,6 @@ impl<'t> Trial<'t> {
     /// The cluster as it is in this trial.
     pub fn snapshot(&self) -> &Snapshot {
         self.snapshot
-    }
-
-    /// A node.
-    pub fn node(&self, name: &str) -> Option<&NodeInfo> {
-        self.snapshot.node(name)
     }
 
     /// Takes a pod away.

@@ -19,15 +19,6 @@ impl Selector {
         Some(Self { requirements: balsa_api::pod::selector_requirements(selector)? })
     }
 
-    /// Exactly these labels, and any others.
-    pub fn exact<'l>(labels: impl IntoIterator<Item = (&'l String, &'l String)>) -> Self {
-        let one = |(key, value): (&String, &String)| Requirement {
-            key: key.clone(),
-            operator: Operator::In(vec![value.clone()]),
-        };
-        Self { requirements: labels.into_iter().map(one).collect() }
-    }
-
     /// One more condition: the label has this value, or (`NotIn`) another or none.
     pub fn with(mut self, key: &str, operator: fn(Vec<String>) -> Operator, value: &str) -> Self {
         let added = Requirement { key: key.to_owned(), operator: operator(vec![value.to_owned()]) };

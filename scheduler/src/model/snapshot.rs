@@ -385,9 +385,4 @@ impl Snapshot {
     pub fn namespace(&self, name: &str) -> Option<&BTreeMap<String, String>> {
         self.namespaces.get(name)
     }
-
-    /// All namespaces with their labels.
-    pub fn namespaces(&self) -> &BTreeMap<String, BTreeMap<String, String>> {
-        &self.namespaces
-    }
 }

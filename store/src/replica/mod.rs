@@ -161,11 +161,6 @@ impl Replica {
         self.config.max_request_bytes
     }
 
-    /// Whether peers and clients need certificates.
-    pub fn uses_tls(&self) -> bool {
-        self.config.tls.is_some()
-    }
-
     /// Counts the open connections of the client port.
     pub fn clients(&self) -> &TaskTracker {
         &self.clients

@@ -22,8 +22,6 @@ pub const MAX_DATA: usize = 256 * 1024;
 pub const RST_PROTOCOL_ERROR: u32 = 1;
 /// RST_STREAM status: the stream was not taken.
 pub const RST_REFUSED: u32 = 3;
-/// RST_STREAM status: no longer wanted.
-pub const RST_CANCEL: u32 = 5;
 
 /// What travels on a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 
 use super::SpdyError;
-use super::frame::{Decoder, Encoder, Frame, RST_CANCEL, RST_PROTOCOL_ERROR, RST_REFUSED};
+use super::frame::{Decoder, Encoder, Frame, RST_PROTOCOL_ERROR, RST_REFUSED};
 use super::headers::Headers;
 
 /// Streams that may be open at one time.
@@ -162,12 +162,6 @@ impl Outgoing {
     pub async fn finish(&self) -> bool {
         self.table.end_outgoing(self.id);
         self.put(Frame::Data { id: self.id, fin: true, data: Bytes::new() }).await
-    }
-
-    /// Ends the stream both ways.
-    pub async fn reset(&self) -> bool {
-        self.table.reset(self.id);
-        self.put(Frame::RstStream { id: self.id, status: RST_CANCEL }).await
     }
 
     /// Refuses the stream.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use crate::kind::Kind;
-use crate::schema::{Field, Message, Schema, Type, schema};
+use crate::schema::{Field, Message, Schema, schema};
 use crate::status::ApiError;
 
 const DIRECTIVE: &str = "$patch";
@@ -41,14 +41,6 @@ fn refused<T>(message: impl Into<String>) -> Merged<T> {
 }
 
 impl Merger {
-    fn inner(&self, r#type: &Type) -> Option<&'static Message> {
-        match r#type {
-            Type::Message(index) => Some(self.schema.get(*index)),
-            Type::List { item, .. } | Type::Map(item) => self.inner(item),
-            _ => None,
-        }
-    }
-
     /// Merges a patch into an object. `None`: the patch deletes it.
     fn object(&self, target: Value, patch: &Value, message: Option<&'static Message>, depth: usize) -> Merged<Option<Value>> {
         if depth > 128 {
@@ -85,7 +77,7 @@ impl Merger {
             let order = patch.get(&format!("{ORDER}{key}"));
             let after = match (value, field) {
                 (Value::Object(_), _) => {
-                    let inner = field.and_then(|field| self.inner(&field.r#type));
+                    let inner = field.and_then(|field| field.r#type.message()).map(|index| self.schema.get(index));
                     self.object(before, value, inner, depth + 1)?
                 }
                 (Value::Array(items), Some(field)) if field.merge => {
@@ -146,7 +138,7 @@ impl Merger {
             }
             return Ok(Value::Array(ordered(items, order, &was, None)));
         };
-        let message = self.inner(&field.r#type);
+        let message = field.r#type.message().map(|index| self.schema.get(index));
         for item in patch {
             let Some(name) = item.get(key) else {
                 return refused(format!("map: {item} does not contain declared merge key: {key}"));

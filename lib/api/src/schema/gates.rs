@@ -23,15 +23,6 @@ fn gate(field: &Field) -> Option<&'static str> {
     field.gate.filter(|gate| !ENABLED_HERE.contains(gate))
 }
 
-/// The message of a field, or of its items.
-fn inner(r#type: &Type) -> Option<usize> {
-    match r#type {
-        Type::Message(index) => Some(*index),
-        Type::List { item, .. } | Type::Map(item) => inner(item),
-        _ => None,
-    }
-}
-
 /// The message of a field, if a disabled field is somewhere in it. No other part of an object is visited.
 fn gated_inner(field: &Field) -> Option<&'static Message> {
     static GATED: OnceLock<Vec<bool>> = OnceLock::new();
@@ -39,7 +30,7 @@ fn gated_inner(field: &Field) -> Option<&'static Message> {
         let messages = &schema().messages;
         let mut gated = vec![false; messages.len()];
         loop {
-            let leads_to_one = |field: &Field| gate(field).is_some() || inner(&field.r#type).is_some_and(|index| gated[index]);
+            let leads_to_one = |field: &Field| gate(field).is_some() || field.r#type.message().is_some_and(|index| gated[index]);
             let next: Vec<bool> = messages.iter().map(|message| message.json.values().any(leads_to_one)).collect();
             if next == gated {
                 return gated;
@@ -47,7 +38,7 @@ fn gated_inner(field: &Field) -> Option<&'static Message> {
             gated = next;
         }
     });
-    inner(&field.r#type).filter(|index| gated[*index]).map(|index| schema().get(index))
+    field.r#type.message().filter(|index| gated[*index]).map(|index| schema().get(index))
 }
 
 /// The disabled features that an object uses.

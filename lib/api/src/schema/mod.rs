@@ -60,6 +60,17 @@ pub enum Type {
     Map(Box<Type>),
 }
 
+impl Type {
+    /// The index of its message, or of its items' message.
+    pub fn message(&self) -> Option<usize> {
+        match self {
+            Self::Message(index) => Some(*index),
+            Self::List { item, .. } | Self::Map(item) => item.message(),
+            _ => None,
+        }
+    }
+}
+
 /// What may stand in the place of a message. In protobuf each is a wrapper: (message, the other), a flag first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Instead {

@@ -145,8 +145,8 @@ fn is_sysctl(name: &str) -> bool {
         })
 }
 
-/// `net/ipv4/x.y` names the same as `net.ipv4.x/y`.
-fn normalized(name: &str) -> String {
+/// A sysctl's name with dots between its parts: `net/ipv4/x.y` names the same as `net.ipv4.x/y`.
+pub fn sysctl_name(name: &str) -> String {
     let first = name.find(['.', '/']);
     match first {
         Some(at) if name.as_bytes()[at] == b'/' => name
@@ -175,7 +175,7 @@ fn sysctls(findings: &mut Vec<FieldError>, at: &At<'_>, spec: &At<'_>) {
         } else if !seen.insert(name.str()) {
             findings.push(name.duplicate());
         }
-        let plain = normalized(name.str());
+        let plain = sysctl_name(name.str());
         let ipc = ["kernel.shm", "kernel.msg", "fs.mqueue."].iter().any(|prefix| plain.starts_with(prefix));
         for (flag, shared) in [("hostNetwork", plain.starts_with("net.")), ("hostIPC", ipc || plain == "kernel.sem")] {
             if spec.get(flag).is_true() && shared {
