@@ -1,7 +1,7 @@
 //! The node agent: the pods of one node, as real containers.
 //!
 //! - [`pod`]: a pod's life, decided by a pure planner, carried out by one worker per pod
-//! - [`probe`], [`volume`], [`env`]: what containers need while they live
+//! - [`probe`], [`volume`], [`env`](mod@env): what containers need while they live
 //! - [`files`]: the node's own file tree, with `--private-files`
 //! - [`node`]: the Node's status, and whether the node takes a pod
 //! - [`eviction`], [`reclaim`]: what happens when the node runs low; [`static_pods`]: pods from files on the node

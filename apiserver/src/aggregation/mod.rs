@@ -2,7 +2,7 @@
 //!
 //! [`local`] says which objects stand for what this server serves itself, [`condition`] whether a server in the cluster
 //! is available, [`merge`] how its groups join ours in discovery, [`openapi`] how its documents do: all four are pure.
-//! [`keeper`] looks and writes, [`ask`] asks; [`forward`] passes requests on, with the caller's identity in headers that
+//! [`keeper`] looks and writes, `ask` asks; [`forward`] passes requests on, with the caller's identity in headers that
 //! only our certificate may send.
 
 mod ask;

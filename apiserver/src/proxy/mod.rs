@@ -1,8 +1,8 @@
 //! `pods/proxy`, `services/proxy` and `nodes/proxy`: HTTP through the API server to what runs in the cluster.
 //!
-//! The connection takes the pod network ([`network`]). Where there is none, the pod's node agent opens it inside the pod, as for
+//! The connection takes the pod network (`network`). Where there is none, the pod's node agent opens it inside the pod, as for
 //! port-forward. The API server speaks HTTP/1.1 over that; bodies are streamed both ways with bounded buffers, an upgraded
-//! connection is joined to the client's. What is sent back leads through the proxy again ([`rewrite`]).
+//! connection is joined to the client's. What is sent back leads through the proxy again (`rewrite`).
 //!
 //! Limits: the agent's tunnel ends at the pod's own loopback address, so what listens on the pod's address alone is not
 //! reached. Node agents speak no HTTP: what the kubelet answers to a GET we ask of them over their own wire.

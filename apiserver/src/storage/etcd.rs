@@ -1,6 +1,6 @@
 //! The store over etcd v3 gRPC: Balsa's own replicas or a real etcd.
 //!
-//! Reads, leases and watches are here. Fail-over is in [`super::endpoints`], guarded writes are in [`super::write`].
+//! Reads, leases and watches are here. Fail-over is in `super::endpoints`, guarded writes are in `super::write`.
 
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,6 @@
 //! `deploy/compose.yaml`: the default cluster as an ordinary compose file, which brings itself up in a clean clone.
 //!
-//! A test keeps it what [`of_clone`] gives. A release carries the same for its published images, and every cluster gets a file in its
+//! A test keeps it what `of_clone` gives. A release carries the same for its published images, and every cluster gets a file in its
 //! state folder.
 
 pub mod in_container;
@@ -365,7 +365,7 @@ pub fn select(layout: &Layout) -> Result<()> {
     checkouts_environment(layout).map_or(Ok(()), |path| write_generated(&path, &environment(layout)))
 }
 
-/// Undoes [`select`].
+/// Undoes [`select()`].
 pub fn forget(layout: &Layout) {
     let is_of_this = |path: &PathBuf| fs::read_to_string(path).is_ok_and(|text| text == environment(layout));
     checkouts_environment(layout).filter(is_of_this).inspect(|path| drop(fs::remove_file(path)));

@@ -2,7 +2,7 @@
 //! registry are needed. A command without services takes the [`carried`] program instead.
 //!
 //! All services are one program, and their images share the layer that holds it. An image carries a fingerprint of its content as
-//! a label and is left alone while that has not changed. An [`Inventory`] tells that without reading the program or its tools.
+//! a label and is left alone while that has not changed. An `Inventory` tells that without reading the program or its tools.
 //!
 //! Each installation of the program has its own tag, which its clusters run from. The tag `1`, which pods and Compose use, follows
 //! the last `up`; an image that loses it keeps a name.

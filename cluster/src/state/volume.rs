@@ -150,7 +150,7 @@ fn copy(engine: &Engine, layout: &Layout, container: &str) -> Result<bool> {
     write_copy(engine, layout, &found)
 }
 
-/// What [`copy`] takes, read by a process that has the volume mounted. That saves the engine's two slow downloads.
+/// What `copy` takes, read by a process that has the volume mounted. That saves the engine's two slow downloads.
 pub fn read_copied(state: &Path) -> Result<Files> {
     let mut found = Files::new();
     let mut pending = Vec::from(COPIED.map(PathBuf::from));

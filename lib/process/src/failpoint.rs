@@ -23,7 +23,7 @@ pub static CLOCK_SKEW: Failpoint = Failpoint::new("clock-skew");
 pub static DISK_FULL: Failpoint = Failpoint::new("disk-full");
 /// Milliseconds added to each sync of the Raft log.
 pub static SLOW_DISK: Failpoint = Failpoint::new("slow-disk");
-/// The number of a [planted bug](crate::planted). Only stores built with the feature `planted-bugs` read it.
+/// The number of a [planted bug](mod@crate::planted). Only stores built with the feature `planted-bugs` read it.
 pub static PLANTED_BUG: Failpoint = Failpoint::new("planted-bug");
 
 static ALL: [&Failpoint; 4] = [&CLOCK_SKEW, &DISK_FULL, &SLOW_DISK, &PLANTED_BUG];

@@ -135,7 +135,7 @@ pub async fn restart_after_panic<F: Future<Output = ()> + Unpin>(name: &str, sta
     }
 }
 
-/// Panics if [`PLANT_VARIABLE`] is set and `object` is named for this unit.
+/// Panics if `PLANT_VARIABLE` is set and `object` is named for this unit.
 pub fn planted(unit: Unit, object: &dyn Display) {
     static IS_ON: LazyLock<bool> = LazyLock::new(|| std::env::var_os(PLANT_VARIABLE).is_some());
     if *IS_ON && object.to_string().ends_with(&format!("panic-in-{}", unit.name())) {

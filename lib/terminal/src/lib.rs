@@ -1,4 +1,4 @@
-//! The output of all commands. Code builds a [`Text`] from pieces that each have a [`Style`], and [`print`] or [`eprint`] fits it to
+//! The output of all commands. Code builds a [`Text`] from pieces that each have a [`Style`], and [`print()`] or [`eprint()`] fits it to
 //! the stream: wrapped and in colour on a terminal, plain in a pipe. Every piece is escaped, so only code can choose a style.
 //!
 //! | what | where |

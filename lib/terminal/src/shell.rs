@@ -26,7 +26,7 @@ pub fn shell_word(text: &str) -> String {
     if is_plain && !text.is_empty() { text.to_owned() } else { quoted(text) }
 }
 
-/// For tests: panics unless each command of the text is whole on one row at each of [`WIDTHS`], and `sh` parses it.
+/// For tests: panics unless each command of the text is whole on one row at each of `WIDTHS`, and `sh` parses it.
 ///
 /// Not all that is marked as a command is one, as flags and YAML show; `is_for_shell` decides. Returns how many were.
 pub fn assert_pastable(text: &Text, is_for_shell: impl Fn(&str) -> bool) -> usize {

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Docker creates container cgroups below a given parent and never removes the parent. Supports cgroup v1 and v2 with the
-//! `cgroupfs` and `systemd` drivers. With the latter, limits are set through systemd ([`super::slices`]). An engine without
+//! `cgroupfs` and `systemd` drivers. With the latter, limits are set through systemd (`super::slices`). An engine without
 //! root has all this below the cgroup of its user's systemd.
 
 use std::collections::BTreeMap;
@@ -110,7 +110,7 @@ impl Layout {
         self.groups_below(parent).filter_map(|name| cgroups::container_of(&name).map(str::to_owned)).collect()
     }
 
-    /// See [`monitors`].
+    /// See `monitors`.
     pub fn move_monitors_out(&self, parent: &str) {
         if parent.is_empty() || !self.groups_below(parent).any(|name| cgroups::is_of_monitors(&name)) {
             return;

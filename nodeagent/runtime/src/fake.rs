@@ -4,7 +4,7 @@
 //! the same; identifiers and addresses are counted. Nothing waits but what the script says, and a container that runs
 //! for ever costs no task.
 //!
-//! Tests steer it: [`FakeRuntime::fail_next`], [`FakeRuntime::crash`], [`FakeRuntime::kill_sandbox`],
+//! Tests steer it: [`FakeRuntime::fail_next`], [`FakeRuntime::crash`],
 //! [`FakeRuntime::cut_events`]; and see what was asked in [`FakeRuntime::calls`].
 
 mod pool;

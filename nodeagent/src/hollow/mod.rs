@@ -2,8 +2,8 @@
 //! controllers and the API server.
 //!
 //! Everything between the API and the engine is the real agent's: admission, one worker per pod with the same planner and
-//! statuses, events, leases. What is different: one watch for the pods of all nodes ([`deal`]), one list of all nodes,
-//! one clock for all heartbeats ([`rounds`]), the engine is the fake one and is listed seldom, since it loses no event.
+//! statuses, events, leases. What is different: one watch for the pods of all nodes (`deal`), one list of all nodes,
+//! one clock for all heartbeats (`rounds`), the engine is the fake one and is listed seldom, since it loses no event.
 //! Nothing serves logs or exec: the port that their Node objects name is 0. What a node looks like is in [`shape`].
 //!
 //! Pods of nodes that an earlier process played are started again, as after a reboot of their nodes.

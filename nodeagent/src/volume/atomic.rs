@@ -65,7 +65,7 @@ pub fn write(directory: &Path, mode: u32, files: &Files, group: Option<u32>, sta
     Ok(true)
 }
 
-/// Whether [`write`] has filled this directory.
+/// Whether [`write()`] has filled this directory.
 pub fn is_written(directory: &Path) -> bool {
     directory.join(DATA).is_symlink()
 }

@@ -1,6 +1,6 @@
 //! How many keys live in a range, without walking it.
 //!
-//! Keys are grouped into buckets, buckets into larger ones, and so on up to [`LEVELS`]. Where a bucket ends is decided
+//! Keys are grouped into buckets, buckets into larger ones, and so on up to `LEVELS`. Where a bucket ends is decided
 //! by the keys themselves: one key in 64 ends a bucket of level 1, one of 64 of those also a bucket of level 2. So
 //! nothing has to be balanced, and the same keys always lie in the same buckets. Each bucket's count of live keys lies
 //! in a column family of its own, written in the same step as the keys, so that a snapshot of the database has both of

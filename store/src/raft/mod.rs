@@ -1,7 +1,7 @@
 //! Consensus: the one place that knows openraft.
 //!
 //! Everything else proposes encoded commands and hears of applied ones. openraft 0.10 is young and its interface still
-//! moves: it is pinned exactly, and no type of it leaves this module but [`LogPosition`]'s numbers.
+//! moves: it is pinned exactly, and no type of it leaves this module but a log position's numbers.
 
 pub mod codec;
 mod exchange;

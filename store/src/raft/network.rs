@@ -1,5 +1,5 @@
 //! This replica's way to its peers, as openraft wants it: pipelined appends, votes, snapshots, and forwarded client
-//! requests. What carries them is [`super::transport`].
+//! requests. What carries them is `super::transport`.
 
 use std::collections::BTreeSet;
 use std::future::Future;

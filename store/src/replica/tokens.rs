@@ -1,7 +1,7 @@
 //! Simple tokens: which are valid, and whose they are. Pure: the time is given, in milliseconds.
 //!
 //! Every replica hears of every token through the log and forgets it by its own clock, as etcd's members do: a token
-//! that was not used at this replica for [`LIFE`] is refused here, and the client logs in again.
+//! that was not used at this replica for `LIFE` is refused here, and the client logs in again.
 
 use std::collections::HashMap;
 

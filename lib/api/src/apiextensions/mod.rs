@@ -7,7 +7,7 @@
 //! | [`rules`] | rules in CEL: whether they can be compiled, what they find |
 //! | [`status`] | its conditions and accepted names |
 //! | [`schema`] | its schema, made ready for use |
-//! | [`prune`], [`defaulting`], [`check`], [`lists`], [`format`] | what becomes of an object under a schema |
+//! | [`prune`], [`defaulting`], [`check`], [`lists`], [`format`](mod@format) | what becomes of an object under a schema |
 //! | [`jsonpath`] | printer columns, scale paths, selectable fields |
 //! | [`kind`] | one version of a custom resource as a [`crate::kind::Kind`] |
 //! | [`registry`] | all kinds that a set of definitions makes |
