@@ -329,14 +329,16 @@ async fn a_quota_wants_requests_of_an_older_pod_that_gets_a_deadline() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_creates_at_once_under_a_quota_do_not_conflict() {
+async fn many_creates_at_once_fill_a_quota_exactly() {
     let server = Arc::new(Server::start().await);
     add_quota(&server, "q", json!({"pods": "100"}), json!({"pods": "0"})).await;
     let mut creates = tokio::task::JoinSet::new();
-    for number in 0..100 {
+    for number in 0..120 {
         let server = server.clone();
-        creates.spawn(async move { server.create(PODS, pod(&format!("p{number}"), json!({}))).await });
+        creates.spawn(async move { server.post(PODS, pod(&format!("p{number}"), json!({}))).await.0 });
     }
-    creates.join_all().await;
+    let mut codes = creates.join_all().await;
+    codes.sort_unstable();
+    assert_eq!(codes, [[201; 100].as_slice(), &[403; 20]].concat());
     assert_eq!(used(&server, "q").await, json!({"pods": "100"}));
 }

@@ -63,7 +63,7 @@ pub struct Faultable {
 }
 
 /// An amount that was added to a ResourceQuota's usage.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Charge {
     /// The quota's name.
     pub quota: String,

@@ -133,6 +133,7 @@ fn api(config: &Config, store: Arc<dyn Store>) -> anyhow::Result<Api> {
     let caches = Caches::new(&stored_kinds());
     Ok(Api {
         terms: crate::pipeline::fence::Terms::default(),
+        quota_queues: Default::default(),
         reader: Reader::new(store, caches.clone()),
         authorizer: Authorizer::new(caches.clone()),
         signer: Arc::new(signer(config)?),

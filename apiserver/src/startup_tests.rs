@@ -20,6 +20,7 @@ pub(crate) fn unloaded_api(store: Arc<MemoryStore>) -> Arc<Api> {
     let caches = Caches::new(&stored_kinds());
     Arc::new(Api {
         terms: crate::pipeline::fence::Terms::default(),
+        quota_queues: Default::default(),
         reader: Reader::new(store, caches.clone()),
         authorizer: Authorizer::new(caches.clone()),
         signer: Arc::new(Signer::generate("https://issuer").unwrap()),

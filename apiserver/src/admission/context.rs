@@ -26,6 +26,8 @@ pub struct Context<'a> {
     pub authorizer: &'a Authorizer,
     /// Charges quotas.
     pub writer: &'a dyn Writer,
+    /// The requests that wait for that.
+    pub quota_queues: &'a super::quota_charges::Queues,
     /// Connects to webhooks behind Services; `None` during start-up.
     pub dial: Option<&'a Weak<dyn Dial>>,
     /// Those that are on, of the plug-ins that flags can switch.

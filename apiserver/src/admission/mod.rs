@@ -16,6 +16,7 @@ pub mod pod_node_selector;
 pub mod pod_resize;
 pub mod pod_security;
 pub mod priority;
+pub mod quota_charges;
 pub mod resource_quota;
 pub mod runtime_class;
 pub mod service_account;

@@ -1,21 +1,20 @@
 //! ResourceQuotas: how much of what a namespace may hold. Counting what there is is the quota controller's work; here a
 //! write is checked against, and added to, the last count.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_api::kind::Part;
 use balsa_api::pod::is_pod_level_resource;
 use balsa_api::quantity::Quantity;
 use balsa_api::quota::{self, Amounts};
 use balsa_api::status::{ApiError, ApiResult};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::context::Context;
+use super::quota_charges::{self, add};
 use super::switches::PlugIn;
-use crate::request::{Charge, Operation, Review, Target, Write};
+use crate::request::{Charge, Operation, Review};
 use crate::value;
 
 /// Namespaces younger than this are new.
@@ -41,16 +40,6 @@ pub async fn wait_for_first_quotas(cx: &Context<'_>, review: &Review<'_>) -> Api
     let (target, is_enabled) = (review.target, cx.has(PlugIn::ResourceQuota));
     let has_none = is_enabled && target.kind.namespaced() && cx.reader.cache(kind)?.list(target.namespace).is_empty();
     if has_none && is_new(cx, target.namespace, review.call.now)? { cx.reader.catch_up_within(MAX_LAG).await } else { Ok(()) }
-}
-
-/// Held while a request is charged: concurrent writes to one quota would conflict until some run out of attempts, and of
-/// several quotas one could fill up between the check and the writes.
-/// Namespaces share 64 locks by the hash of their name.
-fn charging_lock(namespace: &str) -> &'static tokio::sync::Mutex<()> {
-    static LOCKS: [tokio::sync::Mutex<()>; 64] = [const { tokio::sync::Mutex::const_new(()) }; 64];
-    let mut hasher = DefaultHasher::new();
-    namespace.hash(&mut hasher);
-    &LOCKS[hasher.finish() as usize % LOCKS.len()]
 }
 
 /// An object that is written, and what it costs.
@@ -113,25 +102,12 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
     let plural = if names.group.is_empty() { names.plural } else { "" };
     let request = Request { plural, object, usage: usage(object), before: review.old.map(|old| (old, usage(old))) };
     let refuse = |detail: String| ApiError::forbidden(&target.kind.gvr(), target.name, &detail);
-    let check = |quotas: &[Arc<Value>]| charges(quotas, &request, &target.key(), &review.call.charges.lock()).map_err(refuse);
-
-    let mut due = check(&quotas)?;
+    let due = charges(&quotas, &request, &target.key(), &review.call.charges.lock()).map_err(refuse)?;
     if review.call.dry_run || due.is_empty() {
         return Ok(());
     }
-    let _turn = charging_lock(target.namespace).lock().await;
-    if due.len() > 1 {
-        // The cache may lack what the previous holder of the lock has charged.
-        cx.reader.catch_up().await?;
-        due = check(&read_quotas())?;
-    }
-    for this in due {
-        let quota_target = Target { kind, namespace: target.namespace, name: &this.quota };
-        let write = Write { target: quota_target, part: Part::Status, by_rules: false };
-        let change = |quota: &Value| Ok(charge(quota, &request, &this.usage).map_err(refuse)?.unwrap_or_else(|| quota.clone()));
-        cx.writer.write(review.call, write, &change).await?;
-        review.call.charges.lock().push(this);
-    }
+    quota_charges::pay(cx, review.call, kind, target.namespace, &due).await?.map_err(refuse)?;
+    review.call.charges.lock().extend(due);
     Ok(())
 }
 
@@ -182,43 +158,7 @@ fn charge(quota: &Value, request: &Request<'_>, usage: &Amounts) -> Result<Optio
     if request.plural == "pods" {
         require(name, hard, request.object)?;
     }
-    let relevant: Vec<(&String, &Quantity)> = usage.iter().filter(|(key, _)| hard.contains_key(*key)).collect();
-    if relevant.is_empty() {
-        return Ok(None);
-    }
-    let used = quota.pointer("/status/used").cloned().unwrap_or_else(|| json!({}));
-    if relevant.iter().any(|(key, _)| used.get(key.as_str()).is_none()) {
-        return Err(format!("status unknown for quota: {name}, resources: {}", join(relevant.iter().map(|(key, _)| (*key).clone()))));
-    }
-    let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or("0").to_owned();
-    let mut over = Vec::new();
-    let mut charged = quota.clone();
-    for (key, amount) in relevant {
-        let limit = text(hard.get(key));
-        let before = text(used.get(key));
-        let after = Quantity::lenient(&before).plus(amount);
-        if after.nanos() > Quantity::lenient(&limit).nanos() && !amount.is_zero() {
-            over.push((key.clone(), amount.to_string(), before, limit));
-            continue;
-        }
-        let status = value::member(&mut charged, "status");
-        let used = status.entry("used").or_insert_with(|| json!({}));
-        used[key.as_str()] = json!(after.to_string());
-    }
-    if over.is_empty() {
-        return Ok(Some(charged));
-    }
-    let list = |pick: fn(&(String, String, String, String)) -> &String| {
-        join(over.iter().map(|entry| format!("{}={}", entry.0, pick(entry))))
-    };
-    Err(format!(
-        "exceeded quota: {name}, requested: {}, used: {}, limited: {}",
-        list(|entry| &entry.1), list(|entry| &entry.2), list(|entry| &entry.3)
-    ))
-}
-
-fn join(parts: impl Iterator<Item = String>) -> String {
-    parts.collect::<Vec<_>>().join(",")
+    add(quota, usage)
 }
 
 /// A quota on compute makes every container say what it needs, unless the pod says it as a whole.
@@ -254,6 +194,8 @@ fn require(name: &str, hard: &serde_json::Map<String, Value>, object: &Value) ->
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn quota(hard: Value, used: Value) -> Value {

@@ -80,6 +80,8 @@ pub struct Api {
     pub hooks: crate::admission::hooks::Hooks,
     /// The leaders' terms that have their keys in the store.
     pub terms: fence::Terms,
+    /// The requests that wait to be charged to quotas.
+    pub quota_queues: crate::admission::quota_charges::Queues,
 }
 
 pub use crate::storage::faces::stored_as as storage_resource;
@@ -107,6 +109,7 @@ impl Api {
             reader: &self.reader,
             authorizer: &self.authorizer,
             writer: self,
+            quota_queues: &self.quota_queues,
             dial: self.hooks.dial(),
             plug_ins: &self.settings.plug_ins,
             pod_security: &self.settings.pod_security,
