@@ -20,7 +20,7 @@ use crate::definition::machine::AGENT;
 use crate::plan::split_message;
 
 /// How long a process has to answer.
-const PATIENCE: Duration = Duration::from_secs(4);
+pub const PATIENCE: Duration = Duration::from_secs(4);
 /// In a diagnosis: how long a process may give no answer at all.
 pub const SILENCE: Duration = Duration::from_secs(15);
 /// A request that fails sooner has not timed out.

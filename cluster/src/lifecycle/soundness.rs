@@ -2,12 +2,17 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result, ensure};
+use balsa_proto::scheduler::ExplainRequest;
+use balsa_proto::scheduler::scheduler_client::SchedulerClient;
+use balsa_rest::{Client, Tolerate as _};
 use futures::future::select_ok;
+use k8s_openapi::api::coordination::v1::Lease;
+use serde_json::json;
 
 use crate::connect::access::Access;
 use crate::connect::failures::{self, Cause, Failure};
-use crate::connect::health::{self, Process};
+use crate::connect::health;
 use crate::definition::layout::{Layout, number_of};
 use crate::disk::folder::Content;
 use crate::disk::stores::Examined;
@@ -21,6 +26,8 @@ use crate::support::runtime;
 const ELECTION: Duration = Duration::from_secs(10);
 /// The time for a process that was started again to show that it still fails.
 const PROBATION: Duration = Duration::from_secs(3);
+/// The name of a Lease, of its missing owner, and of a missing pod, with which `up` tries the controllers and the scheduler.
+const PROBE: &str = "balsa-probe";
 
 /// Reads the stores' data, and adds the result to the facts.
 pub fn examine(state: &State<'_>, facts: &mut Facts) -> Result<()> {
@@ -78,7 +85,7 @@ pub fn reset(engine: &Engine, layout: &Layout, failures: &[Failure]) {
     }
 }
 
-/// Waits until every store, the observer and a scheduler answer, and no process fails.
+/// Waits until every store and the observer answer, the controllers and a scheduler work, and no process fails.
 pub fn await_sound(run: &Run<'_>, had_failures: bool, say: &dyn Fn(&str)) -> Result<()> {
     let Run { engine, layout, runtime, .. } = run;
     // A machine of several checks only its own processes.
@@ -88,6 +95,7 @@ pub fn await_sound(run: &Run<'_>, had_failures: bool, say: &dyn Fn(&str)) -> Res
     if had_failures {
         std::thread::sleep(PROBATION);
     }
+    let mut is_probe_created = false;
     run.wait(say, || {
         // A worker has no access.
         let replies = if stores.is_empty() {
@@ -104,17 +112,43 @@ pub fn await_sound(run: &Run<'_>, had_failures: bool, say: &dyn Fn(&str)) -> Res
             return Ok(Some(format!("the observer ({cause:#})")));
         }
         if machine.is_none()
-            && let Err(cause) = runtime.block_on(any_scheduler(layout, run.access()?))
+            && let Err(cause) = runtime.block_on(leading_scheduler(layout, run.access()?))
         {
-            return Ok(Some(format!("a scheduler ({cause})")));
+            return Ok(Some(format!("a scheduler ({cause:#})")));
+        }
+        if !layout.is_worker()
+            && let Err(cause) = runtime.block_on(collected(&run.access()?.client(layout), &mut is_probe_created))
+        {
+            return Ok(Some(format!("the controllers ({cause:#})")));
         }
         Ok(failures::of(engine, layout)?.first().map(|failure| failure.service.clone()))
     })
 }
 
-/// One is enough: a fault may be active on the other.
-async fn any_scheduler(layout: &Layout, access: &Access) -> Result<(), String> {
-    let schedulers = Process::schedulers(layout);
-    let answers = schedulers.iter().map(|scheduler| Box::pin(scheduler.answers(layout, access)));
-    select_ok(answers).await.map(drop)
+/// Succeeds if a scheduler leads: only that one knows that it has not seen a pod.
+async fn leading_scheduler(layout: &Layout, access: &Access) -> Result<()> {
+    let ask = async |port| {
+        let request = ExplainRequest { namespace: "kube-system".to_owned(), pod: PROBE.to_owned() };
+        if let Err(status) = SchedulerClient::new(access.channel(port).await?).explain(request).await {
+            ensure!(status.code() == tonic::Code::NotFound, "{}", status.message());
+        }
+        Ok(())
+    };
+    let answers = layout.scheduler_ports().into_iter().map(|(_, port)| Box::pin(ask(port)));
+    tokio::time::timeout(health::PATIENCE, select_ok(answers)).await.context("no leader answers")?.map(drop)
+}
+
+/// Succeeds once the garbage collector has deleted an object without an owner. A leader's own Lease would look sound for seconds
+/// after it has stopped working. The object is a Lease too, because the controllers already depend on writing those.
+async fn collected(api: &Client, is_created: &mut bool) -> Result<()> {
+    if !*is_created {
+        let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": PROBE, "uid": PROBE});
+        let metadata = json!({"name": PROBE, "ownerReferences": [owner]});
+        let lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata});
+        api.create("kube-system", &lease).await.tolerate(&[409])?;
+        *is_created = true;
+    }
+    let left = api.get::<Lease>("kube-system", PROBE).await.tolerate(&[404])?;
+    ensure!(left.is_none(), "they have not deleted the Lease kube-system/{PROBE}");
+    Ok(())
 }

@@ -167,13 +167,15 @@ fn disconnected_processes_are_reported_and_up_replaces_them() {
 }
 
 #[test]
-fn up_needs_one_scheduler_that_answers() {
+fn up_needs_a_scheduler_and_controllers_that_work() {
     let laptop = cluster("store-schedulers");
-    signal(&laptop, "scheduler1", "-STOP");
-    laptop.ok("up", &[]);
-    signal(&laptop, "scheduler2", "-STOP");
-    laptop.refused("up", &["--wait=10"], "a scheduler");
-    signal(&laptop, "scheduler1", "-CONT");
-    signal(&laptop, "scheduler2", "-CONT");
+    for (role, cause) in [("scheduler", "a scheduler"), ("controllers", "the controllers")] {
+        signal(&laptop, &format!("{role}1"), "-STOP");
+        laptop.ok("up", &[]);
+        signal(&laptop, &format!("{role}2"), "-STOP");
+        laptop.refused("up", &["--wait=5"], cause);
+        signal(&laptop, &format!("{role}1"), "-CONT");
+        signal(&laptop, &format!("{role}2"), "-CONT");
+    }
     laptop.ok("up", &[]);
 }
