@@ -297,6 +297,10 @@ async fn follow(
             return;
         }
         let changes = shared.store.lock().since(at);
+        // A test may have held the watch and made these changes since the check above.
+        if !free(&held.borrow()) {
+            continue;
+        }
         let changes = match changes {
             Ok(changes) => changes,
             Err(error) => {
