@@ -129,7 +129,7 @@ fn stand_by(layout: &Layout, state: &Path) -> Result<()> {
 
 /// Removes the pods' containers, cgroups and mounts.
 fn end_pods(engine: &Engine, layout: &Layout, state: Option<&Path>, grace: u16) -> Result<()> {
-    pods::remove_all(engine, layout, None, grace)?;
+    pods::remove_all(engine, layout, None, pods::Grace::Seconds(grace))?;
     leftovers::clean_up_machine(engine, &layout.cluster, state)
 }
 

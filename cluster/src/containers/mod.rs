@@ -227,8 +227,8 @@ fn is_left_behind(error: &EngineError) -> bool {
     matches!(error, EngineError::DockerResponseServerError { message, .. } if message.contains("task") && message.contains("already exists"))
 }
 
-/// Stops and removes every container of the cluster, and its network. Pods get up to `grace` seconds.
-pub fn stop(engine: &Engine, layout: &Layout, grace: u16) -> Result<()> {
+/// Stops and removes every container of the cluster, and its network.
+pub fn stop(engine: &Engine, layout: &Layout, grace: pods::Grace<'_>) -> Result<()> {
     let is_removing_network = Cell::new(false);
     let stopped = retrying(|| {
         is_removing_network.set(false);

@@ -1,11 +1,14 @@
 //! Stopping the pods of nodes that have no agent any more: each container gets its stop signal and a bounded grace period.
 
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use balsa_engine::Api;
 use balsa_terminal::say;
 use bollard::errors::Error as EngineError;
+use bollard::models::ContainerSummary;
 use bollard::query_parameters::{
     ListContainersOptionsBuilder, ListVolumesOptionsBuilder, RemoveVolumeOptions, StopContainerOptionsBuilder,
 };
@@ -15,10 +18,43 @@ use super::summary::{POD_CLUSTER, is_running, is_sandbox, label};
 use crate::definition::layout::Layout;
 use crate::docker::engine::{Engine, by_label, force_remove, ignore_missing};
 
+const POD_UID: &str = "balsa.pod.uid";
 /// The default limit of a pod's grace period, seconds: Kubernetes' default period.
 pub const GRACE: u16 = 30;
+pub const USUAL: Grace<'_> = Grace::Seconds(GRACE);
+pub const NONE: Grace<'_> = Grace::Seconds(0);
 /// What sidecars get at least, after the other containers have taken all the time.
 const SIDECAR_GRACE: Duration = Duration::from_secs(2);
+/// What a pod gets before its cluster is deleted, unless it mounts the user's files.
+const WIPE_GRACE: u16 = 2;
+
+/// How long pods get after their stop signal, unless their own grace period is shorter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Grace<'a> {
+    Seconds(u16),
+    /// `WIPE_GRACE` or [`GRACE`]. With the folders on the engine's machine that are deleted with the cluster.
+    Wipe(&'a [PathBuf]),
+}
+
+impl Grace<'_> {
+    /// The seconds for each of these containers. Pure.
+    fn of_each(self, containers: &[&ContainerSummary]) -> Vec<u16> {
+        let folders = match self {
+            Self::Seconds(seconds) => return vec![seconds; containers.len()],
+            Self::Wipe(folders) => folders,
+        };
+        let is_users = |source: &String| !folders.iter().any(|folder| Path::new(source).starts_with(folder));
+        let mut patient = BTreeSet::new();
+        for container in containers {
+            // Only volumes have a name.
+            let binds = container.mounts.iter().flatten().filter(|mount| mount.name.as_deref().is_none_or(str::is_empty));
+            if binds.filter_map(|mount| mount.source.as_ref()).any(is_users) {
+                patient.insert(label(container, POD_UID));
+            }
+        }
+        containers.iter().map(|container| if patient.contains(label(container, POD_UID)) { GRACE } else { WIPE_GRACE }).collect()
+    }
+}
 
 /// Waits for the container's own grace period, or `limit` if that is shorter.
 async fn stop(api: &Api, id: &str, limit: Duration) -> Result<(), EngineError> {
@@ -40,27 +76,32 @@ async fn remove(api: &Api, ids: Vec<&str>) -> Result<(), EngineError> {
 
 /// Stops and removes the containers and memory volumes of the cluster's pods, on one node or on all. With all go the publishers of
 /// load balancers, and the containers of running commands.
-pub fn remove_all(engine: &Engine, layout: &Layout, node: Option<&str>, grace: u16) -> Result<()> {
+pub fn remove_all(engine: &Engine, layout: &Layout, node: Option<&str>, grace: Grace<'_>) -> Result<()> {
     let mut filter = by_label(POD_CLUSTER, &layout.cluster);
     filter.values_mut().for_each(|labels| labels.extend(node.map(|node| format!("balsa.node={node}"))));
     engine.call("cannot remove pod containers", async |api| {
         let all = api.list_containers(Some(ListContainersOptionsBuilder::default().all(true).filters(&filter).build())).await?;
-        let running = all.iter().filter(|found| is_running(found));
-        let signalled = running.filter(|found| grace > 0 && !is_sandbox(found) && !label(found, "balsa.pod.uid").is_empty());
-        let (sidecars, others): (Vec<_>, Vec<_>) = signalled.partition(|found| label(found, "balsa.sidecar") == "true");
-        if !others.is_empty() {
-            say!("  … stopping pod containers ({}): they get up to {grace} s (--grace)", others.len());
+        let running = Vec::from_iter(all.iter().filter(|found| is_running(found) && !label(found, POD_UID).is_empty()));
+        let graces = running.iter().zip(grace.of_each(&running));
+        let signalled = graces.filter(|(found, seconds)| *seconds > 0 && !is_sandbox(found));
+        let (sidecars, others): (Vec<_>, Vec<_>) = signalled.partition(|(found, _)| label(found, "balsa.sidecar") == "true");
+        if let Some(longest) = others.iter().map(|(_, seconds)| seconds).max() {
+            say!("  … stopping pod containers ({}): they get up to {longest} s (--grace)", others.len());
         }
-        let (started, grace) = (Instant::now(), Duration::from_secs(grace.into()));
-        for (wave, least) in [(others, grace), (sidecars, SIDECAR_GRACE)] {
-            let limit = grace.saturating_sub(started.elapsed()).max(least);
-            let ids = wave.iter().filter_map(|found| found.id.as_deref());
-            try_join_all(ids.map(async |id| ignore_missing(stop(api, id, limit).await))).await?;
+        let started = Instant::now();
+        for (wave, is_last) in [(others, false), (sidecars, true)] {
+            let stops = wave.into_iter().map(async |(found, seconds)| {
+                let mut limit = Duration::from_secs(seconds.into());
+                if is_last {
+                    limit = limit.saturating_sub(started.elapsed()).max(SIDECAR_GRACE);
+                }
+                ignore_missing(stop(api, found.id.as_deref().unwrap_or_default(), limit).await)
+            });
+            try_join_all(stops).await?;
         }
-        if grace.is_zero() {
+        if grace == NONE {
             // A forced removal on Podman would wait for the container's own grace period. An error here shows in the removal.
-            let ids = all.iter().filter(|found| is_running(found) && !label(found, "balsa.pod.uid").is_empty());
-            join_all(ids.filter_map(|found| found.id.as_deref()).map(|id| api.kill_container(id, None))).await;
+            join_all(running.iter().filter_map(|found| found.id.as_deref()).map(|id| api.kill_container(id, None))).await;
         }
         // Podman keeps a container while others are in its namespaces: a sandbox, or the target of `kubectl debug`.
         let (sandboxes, others): (Vec<_>, Vec<_>) = all.iter().partition(|found| is_sandbox(found));

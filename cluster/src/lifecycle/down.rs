@@ -7,6 +7,7 @@ use balsa_terminal::{done, progress, say, warning};
 use clap::Args;
 
 use crate::compose;
+use crate::containers::pods::Grace;
 use crate::containers::{self, kind_network, pods, present};
 use crate::definition::layout::Layout;
 use crate::definition::machine::AGENT;
@@ -31,9 +32,10 @@ pub struct Options {
     /// With --wipe on a control-plane machine: do not leave the store's Raft group first, even if the others lose their quorum.
     #[arg(long, requires = "wipe")]
     pub force: bool,
-    /// The seconds or duration that a pod gets after its stop signal, unless its own grace period is shorter; 0 kills pods at once.
-    #[arg(long, value_name = "DURATION", default_value_t = pods::GRACE, value_parser = |text: &str| seconds_within::<u16>(text, 0..=240))]
-    pub grace: u16,
+    /// The seconds or duration that a pod gets after its stop signal, unless its own grace period is shorter; 0 kills pods at once
+    /// [default: 30; with --wipe 2, unless the pod mounts your files].
+    #[arg(long, value_name = "DURATION", value_parser = |text: &str| seconds_within::<u16>(text, 0..=240))]
+    pub grace: Option<u16>,
 }
 
 /// Runs while nothing has been changed, and may refuse.
@@ -77,10 +79,10 @@ pub fn down_locked(options: &Options, engine: Option<&Engine>, facts: &Facts, be
     if let Some(engine) = engine.filter(|_| stops) {
         // The agents show this, which saves a probe when they are gone.
         probe::note_root_mount(engine, &facts.containers);
-        if wipes && options.grace == 0 && layout.stand_in.is_some() {
+        if wipes && options.grace == Some(0) && layout.stand_in.is_some() {
             containers::kill(engine, layout)?;
         }
-        containers::stop(engine, layout, options.grace)?;
+        stop(engine, layout, options.grace, wipes)?;
         // Another cluster of machines may have the network by now.
         let is_alone = facts
             .containers
@@ -117,6 +119,15 @@ pub fn down_locked(options: &Options, engine: Option<&Engine>, facts: &Facts, be
     Ok(())
 }
 
+fn stop(engine: &Engine, layout: &Layout, grace: Option<u16>, wipes: bool) -> Result<()> {
+    if grace.is_some() || !wipes {
+        return containers::stop(engine, layout, grace.map_or(pods::USUAL, Grace::Seconds));
+    }
+    let mut deleted = vec![layout.state.clone(), balsa_disk::MOUNTS.into()];
+    deleted.extend(volume::find(engine, layout)?.map(|found| found.mountpoint.into()));
+    containers::stop(engine, layout, Grace::Wipe(&deleted))
+}
+
 /// A network that stays does no harm, so a failure is only a warning.
 fn remove_kind_network(engine: &Engine, layout: &Layout) {
     let Some(stand_in) = &layout.stand_in else { return };
@@ -131,7 +142,7 @@ fn remove_remains(engine: Option<&Engine>, facts: &Facts, absent: &str, options:
     let layout = &facts.layout();
     let mut done = Vec::new();
     if let Some(engine) = engine.filter(|_| has_pods) {
-        containers::stop(engine, layout, options.grace)?;
+        stop(engine, layout, options.grace, options.wipe)?;
         leftovers::remove_leftovers(Some(engine), layout, true, false)?;
         done.push("the pods that it left are removed".to_owned());
     }

@@ -93,7 +93,7 @@ impl<'a> Removal<'a> {
     fn finish(&self, is_gone: impl Fn(&str) -> bool) -> Result<()> {
         for node in self.list()?.iter().filter(|node| Drain::Removal.mark(node).is_some()) {
             if is_gone(name(&node.metadata)) {
-                pods::remove_all(self.run.engine, self.run.layout, Some(name(&node.metadata)), pods::GRACE)?;
+                pods::remove_all(self.run.engine, self.run.layout, Some(name(&node.metadata)), pods::USUAL)?;
                 self.run.runtime.block_on(self.api.delete::<Node>("", name(&node.metadata), None)).tolerate(&[404])?;
             } else {
                 self.run.runtime.block_on(Drain::Removal.uncordon(&self.api, node))?;

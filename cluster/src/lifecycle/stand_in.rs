@@ -126,7 +126,7 @@ fn delete_locked(engine: &Engine, name: &str, kubeconfigs: &[PathBuf], before_wi
     let layout = facts.layout();
     // Before the keys go, which tell the cluster's entries from others.
     let removed = kubeconfig::remove_from(kubeconfigs, &layout);
-    let options = down::Options { cluster: selection(name).into(), wipe: true, force: false, grace: 0 };
+    let options = down::Options { cluster: selection(name).into(), wipe: true, force: false, grace: Some(0) };
     down::down_locked(&options, Some(engine), &facts, before_wipe)?;
     if layout.stand_in.is_some() {
         say!("Deleted nodes: {}", go_list(&layout.node_objects(layout.nodes)));

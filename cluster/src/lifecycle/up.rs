@@ -378,7 +378,7 @@ impl OnOneEngine<'_> {
             return Err(error);
         }
         say!("A port or the subnet is taken on the engine's machine: choosing again.");
-        containers::stop(self.images.engine, place, 0)?;
+        containers::stop(self.images.engine, place, pods::NONE)?;
         // Another command may be choosing again too.
         std::thread::sleep(Duration::from_millis(rand::random_range(0..3000)));
         Ok(())
@@ -481,7 +481,7 @@ fn carry_out(run: &Run<'_>, step: &Step, progress: &Progress) -> Result<()> {
         }),
         Step::Drain(numbers, names) => progress.run("draining", |say| Ok(((), drain::drain(run, numbers, names, say)?))),
         Step::FinishDrain => drain::finish(run),
-        Step::Stop => progress.run("stopping", |_| Ok((containers::stop(engine, layout, pods::GRACE)?, String::new()))),
+        Step::Stop => progress.run("stopping", |_| Ok((containers::stop(engine, layout, pods::USUAL)?, String::new()))),
         Step::SetAside(stores) => progress.run("setting data aside", |_| {
             // The observer first: while the stores are split, a repeated `up` comes here again.
             let names = std::iter::once("observer".to_owned()).chain(stores.iter().map(|number| format!("store{number}")));

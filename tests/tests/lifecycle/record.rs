@@ -123,16 +123,27 @@ fn pods_get_their_stop_signal_and_do_not_run_twice() {
     laptop.ok("up", &SMALL);
     let script =
         "echo started >>/out/log; trap 'sleep 1; echo saved >>/out/log; exit 3' TERM; echo ready; while :; do sleep 0.2; done";
-    laptop.apply(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "once"}, "spec": {"restartPolicy": "Never",
+    let start = |script: &str| {
+        laptop.apply(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "once"}, "spec": {"restartPolicy": "Never",
         "volumes": [{"name": "out", "hostPath": {"path": laptop.home}}],
         "containers": [{"name": "c", "image": "balsa/busybox:1", "command": ["sh", "-c", script],
             "volumeMounts": [{"name": "out", "mountPath": "/out"}]}]}}));
-    laptop.until(&["logs", "once"], "ready");
+        laptop.until(&["logs", "once"], "ready");
+    };
+    start(script);
     laptop.ok("down", &[]);
     assert_eq!(fs::read_to_string(laptop.home.join("log")).unwrap(), "started\nsaved\n");
     laptop.ok("up", &SMALL);
     laptop.until(&["get", "pod", "once", "-o", "jsonpath={.status.phase}"], "Failed");
     assert_eq!(fs::read_to_string(laptop.home.join("log")).unwrap(), "started\nsaved\n");
+
+    laptop.kubectl(&["run", "stubborn", "--image=balsa/busybox:1", "--", "sh", "-c", "echo ready; sleep 1000"]).expect_success();
+    laptop.until(&["logs", "stubborn"], "ready");
+    assert!(laptop.ok("down", &["--wipe"]).contains("they get up to 2 s"));
+    laptop.ok("up", &SMALL);
+    start(&script.replace("sleep 1", "sleep 4"));
+    laptop.ok("down", &["--wipe"]);
+    assert_eq!(fs::read_to_string(laptop.home.join("log")).unwrap(), "started\nsaved\n".repeat(2), "it has the user's files");
 }
 
 #[test]

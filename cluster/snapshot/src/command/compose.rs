@@ -34,7 +34,7 @@ pub fn stop(engine: &Engine, layout: &Layout) -> Result<()> {
         })?;
         // The agents are in the first wave.
         if index == 0 {
-            pods::remove_all(engine, layout, None, 0)?;
+            pods::remove_all(engine, layout, None, pods::NONE)?;
         }
     }
     Ok(())

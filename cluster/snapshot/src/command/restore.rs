@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use balsa_cluster::compose::default_layout;
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::connect::health;
-use balsa_cluster::containers::{self, present};
+use balsa_cluster::containers::{self, pods, present};
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::settings::Settings;
 use balsa_cluster::disk::folder::Content;
@@ -175,7 +175,7 @@ impl Job<'_> {
                 containers::faults::heal(self.engine, &place)?;
                 compose::stop(self.engine, &place)?;
             } else {
-                containers::stop(self.engine, &place, 0)?;
+                containers::stop(self.engine, &place, pods::NONE)?;
             }
             // These lead the next command to the new state, also if this one is killed.
             if !place.in_volume {

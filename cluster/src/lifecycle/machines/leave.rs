@@ -125,12 +125,12 @@ pub(super) fn remove_from_roster(rest: &Rest<'_>, address: Ipv4Addr) -> Result<(
 pub(super) fn withdraw(engine: &Engine, rest: &Rest<'_>, layout: &Layout, limit: Duration) -> Result<()> {
     let machine = layout.joined()?;
     leave_control_plane(rest, layout, machine.address, limit)?;
-    containers::stop(engine, layout, pods::GRACE)?;
+    containers::stop(engine, layout, pods::USUAL)?;
     rest.delete::<Node>("", &machine.node)
 }
 
 pub(super) fn wipe(layout: &Layout) -> Result<()> {
     let state = Some(layout.state.clone()).filter(|folder| crate::state::volume::is_copy(folder));
     let cluster = Settings { cluster: Some(layout.cluster.clone()), state, ..Settings::default() }.into();
-    down::down(&down::Options { cluster, wipe: true, force: true, grace: pods::GRACE }, |_, _| Ok(()))
+    down::down(&down::Options { cluster, wipe: true, force: true, grace: None }, |_, _| Ok(()))
 }

@@ -136,7 +136,7 @@ pub fn check_recovery(run: &Run<'_>, layout: &Layout, saved: &Saved, source: &So
 /// Makes the store the only member of a new group. Without a `source` it completes a recovery that was interrupted.
 pub fn found_group(run: &Run<'_>, number: u8, source: Option<&Source>, progress: &Progress) -> Result<()> {
     let Run { engine, layout, state, .. } = run;
-    progress.run("stopping", |_| Ok((containers::stop(engine, layout, pods::GRACE)?, String::new())))?;
+    progress.run("stopping", |_| Ok((containers::stop(engine, layout, pods::USUAL)?, String::new())))?;
     if let Some(source) = source {
         // An interrupted recovery would be in the way.
         recover::switch(state)?;

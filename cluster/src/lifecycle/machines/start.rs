@@ -198,7 +198,7 @@ fn prepare_store(run: &Run<'_>, saved: &Saved, flags: &Flags, progress: &Progres
         start.is_new_group = true;
     } else if member::is_left_out(run, saved, flags.server.is_some())? {
         // No process may go on with the objects of the old group.
-        progress.run("stopping", |_| Ok((containers::stop(engine, layout, pods::GRACE)?, String::new())))?;
+        progress.run("stopping", |_| Ok((containers::stop(engine, layout, pods::USUAL)?, String::new())))?;
         progress.run("setting data aside", |_| Ok(((), run.set_aside([format!("store{number}")])?)))?;
         start.data = Data::Missing;
     } else if let Some(damage) = saved.damaged.get(&number) {
