@@ -356,7 +356,8 @@ impl Planner<'_> {
             && self.seen.sandbox().is_none()
         {
             self.event("", true, "NetworkNotReady", format!("network is not ready: {problem}"));
-            self.wake_at(after(self.now, Duration::from_secs(5)));
+            // Nothing wakes the pod when the network is ready, which after a start of the agent takes about half a second.
+            self.wake_at(after(self.now, Duration::from_millis(250)));
             return;
         }
         if !self.seen.memory.volumes_mounted {
