@@ -232,14 +232,8 @@ pub fn stop(engine: &Engine, layout: &Layout, grace: pods::Grace<'_>) -> Result<
     let is_removing_network = Cell::new(false);
     let stopped = retrying(|| {
         is_removing_network.set(false);
-        faults::heal(engine, layout)?;
-        let present = as_present(present::processes(engine, layout)?);
-        let network = present::network(engine, layout, !present.is_empty())?;
-        // Without agents nothing restarts the pods, which keep their network and the API while they terminate.
-        let [clients, services, stores] = plan::stop_waves(present.iter());
-        engine.call("cannot stop the containers", async |api| remove_in_order(api, clients.into_iter()).await)?;
-        pods::remove_all(engine, layout, None, grace)?;
-        engine.call("cannot stop the containers", async |api| remove_in_order(api, services.into_iter().chain(stores)).await)?;
+        let network = present::network(engine, layout, !present::processes(engine, layout)?.is_empty())?;
+        remove_with_pods(engine, layout, grace, |_| true)?;
         is_removing_network.set(true);
         if network == Some(Network::Ours) { remove_network(engine, layout) } else { Ok(()) }
     });
@@ -252,6 +246,22 @@ pub fn stop(engine: &Engine, layout: &Layout, grace: pods::Grace<'_>) -> Result<
         return Ok(());
     }
     stopped
+}
+
+/// For a restore: [`stop`] without a grace period, but the network and the nodes' places in it stay. They hold nothing of the state.
+pub fn stop_processes(engine: &Engine, layout: &Layout) -> Result<()> {
+    retrying(|| remove_with_pods(engine, layout, pods::NONE, |container| !container.name.ends_with("-net")))
+}
+
+fn remove_with_pods(engine: &Engine, layout: &Layout, grace: pods::Grace<'_>, includes: fn(&Present) -> bool) -> Result<()> {
+    faults::heal(engine, layout)?;
+    let mut present = as_present(present::processes(engine, layout)?);
+    present.retain(includes);
+    // Without agents nothing restarts the pods, which keep their network and the API while they terminate.
+    let [clients, services, stores] = plan::stop_waves(present.iter());
+    engine.call("cannot stop the containers", async |api| remove_in_order(api, clients.into_iter()).await)?;
+    pods::remove_all(engine, layout, None, grace)?;
+    engine.call("cannot stop the containers", async |api| remove_in_order(api, services.into_iter().chain(stores)).await)
 }
 
 /// For a cluster that is about to be deleted: kills and removes its containers, which is quicker than [`stop`]. That has to follow,

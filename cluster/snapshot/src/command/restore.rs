@@ -174,6 +174,8 @@ impl Job<'_> {
             if switched.is_of_compose {
                 containers::faults::heal(self.engine, &place)?;
                 compose::stop(self.engine, &place)?;
+            } else if switched.record == place {
+                containers::stop_processes(self.engine, &place)?;
             } else {
                 containers::stop(self.engine, &place, pods::NONE)?;
             }
