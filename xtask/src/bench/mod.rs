@@ -72,7 +72,7 @@ enum Benchmark {
     Why,
     /// The web page with 1,000 pods on 100 hollow nodes, beside a watch, on a cluster of its own.
     Page,
-    /// A save's freeze, a restore beside `down` and `up`, and time and memory with 1 GB, on a cluster of its own.
+    /// A save's freeze, a restore and a wipe beside `--baseline`, and time and memory with 1 GB, on a cluster of its own.
     Snapshot,
     /// `chaos check` of 10,000 and 100,000 transactions, valid and with many anomalies.
     Transactions,
@@ -98,7 +98,7 @@ pub struct Options {
     /// The apiserver to measure, in place of one that is built for it; for `api`, `creates` and `failover`.
     #[arg(long, value_name = "PROGRAM")]
     apiserver: Option<PathBuf>,
-    /// The `balsa` of an earlier release, which `up` and `kind` measure too.
+    /// The `balsa` of an earlier release, which `up`, `kind` and `snapshot` measure too.
     #[arg(long, value_name = "PROGRAM")]
     baseline: Option<PathBuf>,
     /// Puts per measurement.
@@ -206,7 +206,7 @@ pub fn bench(options: &Options) -> Result<()> {
         sim::measure(&program()?, options.rounds())?;
     }
     if wants(Benchmark::Snapshot) {
-        snapshot::measure(program()?, options.rounds(), &options.only)?;
+        snapshot::measure(&program()?, options.baseline.as_deref(), options.rounds(), &options.only)?;
     }
     if wants(Benchmark::Up) {
         up::measure(&program()?, options.baseline.as_deref(), options.rounds())?;

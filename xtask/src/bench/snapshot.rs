@@ -1,10 +1,10 @@
-//! `bench snapshot`: how long a save freezes pods, a restore beside `down` and `up`, and how time and memory grow with the data.
+//! `bench snapshot`: how long a save freezes pods, a restore and a wipe beside a baseline's, and how time and memory grow with the data.
 //!
 //! It has a cluster of the default shape to itself. The engine has to be on this machine, for the memory of the helper.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -18,13 +18,13 @@ use balsa_cluster::docker::engine;
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::runtime;
 use balsa_host::run;
-use balsa_tests::snapshot::{IDLE, claim, deployment, pod_with_claim};
+use balsa_tests::snapshot::{claim, deployment, pod_with_claim};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::figures::{joined, percentile, print_line};
+use super::figures::{joined, print_line};
 use super::{is_wanted, memory};
 use crate::program;
 
@@ -32,7 +32,9 @@ use crate::program;
 const NAME: &str = "balsa-bench-snapshot";
 const PODS: usize = 10;
 const WRITING_PODS: usize = 3;
-const WRITE: &str = "trap exit TERM; while sleep 0.1; do head -c 1000 /dev/urandom >>/v/log; done";
+/// Both ignore SIGTERM, as a container's first process does by default.
+const IDLE: &str = "sleep 100000";
+const WRITE: &str = "while sleep 0.1; do head -c 1000 /dev/urandom >>/v/log; done";
 const POLL: Duration = Duration::from_millis(50);
 
 /// The data of all pods together.
@@ -171,42 +173,20 @@ fn fill(size: Size) -> Result<()> {
     Ok(())
 }
 
-/// Seconds from the start of these commands until the pods are Ready in new containers.
-fn seconds_to_ready(balsa: &Balsa, layout: &Layout, commands: &[&[&str]]) -> Result<f64> {
+/// Times a restore and a wipe of a new cluster.
+fn restore_and_wipe(balsa: &Balsa) -> Result<[f64; 2]> {
+    let layout = start(balsa)?;
+    fill(USUAL)?;
+    balsa.run(&["snapshot", "save", NAME])?;
     let old = running_containers()?;
     let started = Instant::now();
-    for words in commands {
-        balsa.run(words)?;
-    }
-    wait_until_ready(layout)?;
-    let seconds = started.elapsed().as_secs_f64();
-    ensure!(old.is_disjoint(&running_containers()?), "a pod has kept its container across {commands:?}");
-    Ok(seconds)
-}
-
-fn restore_beside_restart(balsa: &Balsa, layout: &Layout, rounds: u32) -> Result<()> {
-    fill(USUAL)?;
-    let about = json!({"bench": "snapshot-restore", "pods": PODS, "megabytes": USUAL.megabytes, "files": USUAL.files});
-    let sides: [&[&[&str]]; 2] = [&[&["snapshot", "restore", NAME]], &[&["down"], &["up"]]];
-    let mut ratios = Vec::new();
-    for round in 0..rounds as usize {
-        let save = balsa.watch(&["save", NAME])?;
-        let mut seconds = [0.0; 2];
-        // The sides take turns at coming first.
-        for side in [round % 2, 1 - round % 2] {
-            seconds[side] = seconds_to_ready(balsa, layout, sides[side])?;
-        }
-        let figures = json!({
-            "round": round, "save_seconds": save["seconds"], "frozen_seconds": balsa.frozen_seconds()?,
-            "restore_seconds": seconds[0], "down_and_up_seconds": seconds[1],
-        });
-        print_line(&joined(&about, figures));
-        ratios.push(seconds[0] / seconds[1]);
-        balsa.run(&["snapshot", "delete", NAME])?;
-    }
-    ratios.sort_by(f64::total_cmp);
-    print_line(&joined(&about, json!({"median_ratio": percentile(&ratios, 50.0)})));
-    Ok(())
+    balsa.run(&["snapshot", "restore", NAME])?;
+    wait_until_ready(&layout)?;
+    let restore = started.elapsed().as_secs_f64();
+    ensure!(old.is_disjoint(&running_containers()?), "a pod has kept its container across the restore");
+    let started = Instant::now();
+    balsa.run(&["down", "--wipe"])?;
+    Ok([restore, started.elapsed().as_secs_f64()])
 }
 
 /// What an election would change: each store's Raft term, and the holders of the leaders' Leases.
@@ -249,13 +229,18 @@ fn each_verb(balsa: &Balsa, layout: &Layout, size: Size) -> Result<()> {
 }
 
 /// Measures and prints. The workloads are `restore` and `growth`.
-pub fn measure(program: PathBuf, rounds: u32, only: &[String]) -> Result<()> {
-    let balsa = Balsa { program: std::path::absolute(program)?, folder: tempfile::tempdir()? };
-    let layout = start(&balsa)?;
-    if is_wanted(only, "restore") {
-        restore_beside_restart(&balsa, &layout, rounds)?;
+pub fn measure(program: &Path, baseline: Option<&Path>, rounds: u32, only: &[String]) -> Result<()> {
+    let open = |program| anyhow::Ok(Balsa { program: std::path::absolute(program)?, folder: tempfile::tempdir()? });
+    for round in (0..rounds).filter(|_| is_wanted(only, "restore")) {
+        for (system, program) in [("balsa", program)].into_iter().chain(baseline.map(|path| ("baseline", path))) {
+            let [restore, wipe] = restore_and_wipe(&open(program)?)?;
+            let about = json!({"bench": "snapshot-restore", "system": system, "round": round, "pods": PODS});
+            print_line(&joined(&about, json!({"megabytes": USUAL.megabytes, "restore_seconds": restore, "wipe_seconds": wipe})));
+        }
     }
     if is_wanted(only, "growth") {
+        let balsa = open(program)?;
+        let layout = start(&balsa)?;
         for size in GROWING {
             each_verb(&balsa, &layout, size)?;
         }
