@@ -1,14 +1,11 @@
 //! The busybox of images: built from its source once per machine, so that it has what distributions leave out.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::OnceLock;
 
+use balsa_host::busybox::{self, SCRIPT};
 use balsa_host::run;
-use sha2::{Digest as _, Sha256};
-
-/// Fetches, configures and compiles it.
-const SCRIPT: &str = include_str!("../../../deploy/busybox.sh");
 
 /// A folder with the program and its licence.
 #[derive(Clone)]
@@ -31,12 +28,6 @@ impl Built {
     }
 }
 
-/// Where it is kept: another script makes another program.
-fn folder(home: &Path) -> PathBuf {
-    let digest = hex::encode(Sha256::digest(SCRIPT));
-    home.join(".cache/balsa").join(format!("busybox-{}-{}", &digest[..12], std::env::consts::ARCH))
-}
-
 /// The one that is kept, else one made now. `None` outside a checkout, where a first cluster would wait a minute for it, and where
 /// it cannot be made (no network, no compiler); `say` tells why.
 pub fn built(say: &dyn Fn(&str)) -> Option<Built> {
@@ -46,10 +37,15 @@ pub fn built(say: &dyn Fn(&str)) -> Option<Built> {
 }
 
 fn find_or_build(say: &dyn Fn(&str)) -> Option<Built> {
-    let folder = folder(&PathBuf::from(std::env::var_os("HOME")?));
+    let folder = busybox::folder()?;
     if !folder.join("busybox").exists() {
         balsa_host::repository()?;
         say("compiling busybox, once per machine");
+        // Another process may be at it. Without the lock, the work is only done twice.
+        let _lock = busybox::lock_file(&folder).and_then(|file| file.lock().map(|()| file));
+        if folder.join("busybox").exists() {
+            return Some(Built(folder));
+        }
         let made = run::output(Command::new("sh").args(["-c", SCRIPT, "busybox.sh"]).arg(&folder));
         if let Err(error) = made {
             say(&format!("falling back to the distribution's busybox, which lacks wget -T and nc -u: {error}"));

@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod busybox;
 pub mod machine;
 pub mod needs;
 pub mod run;

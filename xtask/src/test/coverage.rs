@@ -16,7 +16,7 @@ const WORKFLOW: &str = ".github/workflows/all.yml";
 
 /// Scripts that no line of the catalog names, each with the file that uses it.
 const HELPERS: &[(&str, &str)] = &[
-    ("deploy/busybox.sh", "cluster/src/docker/busybox.rs"),
+    ("deploy/busybox.sh", "lib/host/src/busybox.rs"),
     ("deploy/compile.sh", "deploy/Dockerfile"),
     ("deploy/formula.sh", "xtask/src/package/client.rs"),
     ("deploy/unpack.sh", "deploy/Dockerfile"),

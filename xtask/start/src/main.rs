@@ -67,6 +67,12 @@ fn start(arguments: Vec<OsString>) -> Result<()> {
     if !program(profile, "balsa")?.exists() && std::env::var(memory::JOBS).as_deref() != Ok("1") {
         memory::check_first_build(Budget::now())?;
     }
+    let budget = Budget::now();
+    if words.first().is_some_and(|verb| verb == "up" || verb == "test")
+        && budget.jobs_for(memory::RUST_AND_BUSYBOX) == budget.jobs
+    {
+        balsa_host::busybox::start_in_background();
+    }
     prepare_build(&root)?;
     if let Some((package, rest)) = one_crate(&words) {
         return run::inherit(cargo(&root).args(["test", "--package", &package]).args(rest));

@@ -20,6 +20,9 @@ pub struct Cost {
 /// rustc takes 1,450 MiB for k8s-openapi, and about 1,100 for another crate. cargo and the code of both take about 300.
 pub const RUST: Cost = Cost { first: 1750, further: 1100 };
 
+/// With room for RocksDB's larger compilers too, and for those of busybox beside either.
+pub const RUST_AND_BUSYBOX: Cost = Cost { first: 2300, further: 2200 };
+
 /// A guess for the profiles `release` and `dist`.
 pub const OPTIMISED_RUST: Cost = Cost { first: 2 * RUST.first, further: 2 * RUST.further };
 
