@@ -58,7 +58,8 @@ pub fn default_workers() -> usize {
     cores().min(MAX_WORKERS)
 }
 
-fn cores() -> usize {
+/// Those that this process may use.
+pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 

@@ -27,6 +27,8 @@ use crate::replica::applied::flag;
 
 /// How long a replica that is behind a client may take to catch up.
 const CATCH_UP: Duration = Duration::from_secs(1);
+/// A read with at most this limit does not wait behind larger ones.
+const PAGE: i64 = 1000;
 
 type Chunks = BoxStream<'static, Result<RangeStreamResponse, Status>>;
 
@@ -91,8 +93,13 @@ impl Service {
         check::range(&request)?;
         let permitted_at = self.prepare_range(caller, &request).await?;
         let small = request.range_end.is_empty();
-        let mut response =
-            read(&self.replica, small, move |view| range::range(view, &request, view.position()?)).await?;
+        let is_large = !small && !(1..=PAGE).contains(&request.limit);
+        let turn = if is_large { self.scans.clone().acquire_owned().await.ok() } else { None };
+        let scan = move |view: &DiskView<'_>| {
+            let _turn = turn;
+            range::range(view, &request, view.position()?)
+        };
+        let mut response = read(&self.replica, small, scan).await?;
         self.still_permitted(permitted_at)?;
         self.fill(&mut response.header);
         Ok(response)

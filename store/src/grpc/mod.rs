@@ -37,12 +37,17 @@ pub struct Service {
     replica: Arc<Replica>,
     /// Signs and checks tokens; `None` where they are simple ones.
     signer: Option<Arc<Signer>>,
+    /// Turns for reads that may be large. More threads than cores would finish them no sooner, and in no fair order.
+    scans: Arc<tokio::sync::Semaphore>,
 }
 
 impl Service {
     /// On `replica`.
     pub fn new(replica: Arc<Replica>) -> Self {
-        Self { replica, signer: None }
+        // One core is left for sending the answers. A simulation must not depend on the machine.
+        let is_simulated = balsa_process::simulation::current().is_some();
+        let turns = if is_simulated { 64 } else { (balsa_process::memory::cores() - 1).max(1) };
+        Self { replica, signer: None, scans: Arc::new(tokio::sync::Semaphore::new(turns)) }
     }
 
     /// The same, with signed tokens.
