@@ -1,10 +1,12 @@
 //! Serves [`Explanations`] to those who may read the pod: its verdicts name nodes, labels and other pods.
 
 use balsa_client::Client;
+use balsa_client::Optional as _;
 use balsa_process::identity::{self, Actor};
 use balsa_proto::scheduler as wire;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SubjectAccessReviewSpec};
-use tonic::{Request, Response, Status};
+use k8s_openapi::api::core::v1::Pod;
+use tonic::{Code, Request, Response, Status};
 
 use crate::explain::Explanations;
 
@@ -47,6 +49,15 @@ impl wire::scheduler_server::Scheduler for Guarded {
             let actor = identity::caller(request.peer_certs().as_deref().map(Vec::as_slice))?;
             authorize(client, actor, request.get_ref()).await?;
         }
-        self.explanations.of(request.get_ref()).map(Response::new)
+        let asked = request.get_ref();
+        let answer = self.explanations.of(asked);
+        // A leader that is cut off, or has lost its rights, knows no new pod either. `balsa up` asks in order to find that out.
+        if let Some(client) =
+            self.client.as_ref().filter(|_| answer.as_ref().is_err_and(|status| status.code() == Code::NotFound))
+        {
+            let found = client.get::<Pod>(&asked.namespace, &asked.pod).await.optional();
+            found.map_err(|error| Status::unavailable(format!("the leader cannot read pods: {error}")))?;
+        }
+        answer.map(Response::new)
     }
 }

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use balsa_proto::scheduler::ExplainRequest;
 use balsa_proto::scheduler::scheduler_client::SchedulerClient;
-use balsa_rest::{Client, Tolerate as _};
+use balsa_rest::{Client, Error, Method, Tolerate as _};
+use balsa_terminal::warning;
 use futures::future::select_ok;
-use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::json;
 
 use crate::connect::access::Access;
@@ -125,7 +125,7 @@ pub fn await_sound(run: &Run<'_>, had_failures: bool, say: &dyn Fn(&str)) -> Res
     })
 }
 
-/// Succeeds if a scheduler leads: only that one knows that it has not seen a pod.
+/// Succeeds if a scheduler leads and can read pods: only that one says that a pod is unknown.
 async fn leading_scheduler(layout: &Layout, access: &Access) -> Result<()> {
     let ask = async |port| {
         let request = ExplainRequest { namespace: "kube-system".to_owned(), pod: PROBE.to_owned() };
@@ -141,6 +141,16 @@ async fn leading_scheduler(layout: &Layout, access: &Access) -> Result<()> {
 /// Succeeds once the garbage collector has deleted an object without an owner. A leader's own Lease would look sound for seconds
 /// after it has stopped working. The object is a Lease too, because the controllers already depend on writing those.
 async fn collected(api: &Client, is_created: &mut bool) -> Result<()> {
+    match is_probe_left(api, is_created).await {
+        Ok(is_left) => ensure!(!is_left, "they have not deleted the Lease kube-system/{PROBE}"),
+        // The user's quota, policy or webhook says nothing about the controllers.
+        Err(error @ Error::Status { code: 400 | 403 | 422 | 500, .. }) => warning!("the controllers were not checked: {error}"),
+        Err(error) => return Err(error.into()),
+    }
+    Ok(())
+}
+
+async fn is_probe_left(api: &Client, is_created: &mut bool) -> Result<bool, Error> {
     if !*is_created {
         let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": PROBE, "uid": PROBE});
         let metadata = json!({"name": PROBE, "ownerReferences": [owner]});
@@ -148,7 +158,8 @@ async fn collected(api: &Client, is_created: &mut bool) -> Result<()> {
         api.create("kube-system", &lease).await.tolerate(&[409])?;
         *is_created = true;
     }
-    let left = api.get::<Lease>("kube-system", PROBE).await.tolerate(&[404])?;
-    ensure!(left.is_none(), "they have not deleted the Lease kube-system/{PROBE}");
-    Ok(())
+    // Unlike a read, this also shows whether admission lets the controllers delete it.
+    let path = format!("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{PROBE}");
+    let dry_run = balsa_rest::Request::new(Method::DELETE, path, json!({"dryRun": ["All"]}));
+    Ok(api.send(dry_run).await?.success().tolerate(&[404])?.is_some())
 }

@@ -178,4 +178,10 @@ fn up_needs_a_scheduler_and_controllers_that_work() {
         signal(&laptop, &format!("{role}2"), "-CONT");
     }
     laptop.ok("up", &[]);
+    let quota = ["create", "quota", "q", "--namespace=kube-system", "--hard=count/leases.coordination.k8s.io=0"];
+    laptop.kubectl(&quota).expect_success();
+    laptop.until(&["get", "quota", "q", "--namespace=kube-system", "-o", "jsonpath={.status.used}"], "leases");
+    assert!(laptop.ok("up", &[]).contains("the controllers were not checked"));
+    laptop.kubectl(&["delete", "clusterrolebinding", "balsa:scheduler", "system:kube-scheduler"]).expect_success();
+    laptop.refused("up", &["--wait=5"], "a scheduler");
 }
