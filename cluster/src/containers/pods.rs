@@ -43,13 +43,14 @@ impl Grace<'_> {
             Self::Seconds(seconds) => return vec![seconds; containers.len()],
             Self::Wipe(folders) => folders,
         };
-        let is_users = |source: &String| !folders.iter().any(|folder| Path::new(source).starts_with(folder));
+        let is_deleted = |source: &str| folders.iter().any(|folder| Path::new(source).starts_with(folder));
         let mut patient = BTreeSet::new();
         for container in containers {
-            // Only volumes have a name.
+            let pod = label(container, POD_UID);
+            // Only volumes have a name. A subPath of a pod's memory volume is a bind, with the pod's UID in its source.
             let binds = container.mounts.iter().flatten().filter(|mount| mount.name.as_deref().is_none_or(str::is_empty));
-            if binds.filter_map(|mount| mount.source.as_ref()).any(is_users) {
-                patient.insert(label(container, POD_UID));
+            if binds.filter_map(|mount| mount.source.as_deref()).any(|source| !is_deleted(source) && !source.contains(pod)) {
+                patient.insert(pod);
             }
         }
         containers.iter().map(|container| if patient.contains(label(container, POD_UID)) { GRACE } else { WIPE_GRACE }).collect()

@@ -123,7 +123,8 @@ fn stop(engine: &Engine, layout: &Layout, grace: Option<u16>, wipes: bool) -> Re
     if grace.is_some() || !wipes {
         return containers::stop(engine, layout, grace.map_or(pods::USUAL, Grace::Seconds));
     }
-    let mut deleted = vec![layout.state.clone(), balsa_disk::MOUNTS.into()];
+    let mut deleted = Vec::from(wipe::SUBFOLDERS.map(|folder| layout.state.join(folder)));
+    deleted.push(balsa_disk::MOUNTS.into());
     deleted.extend(volume::find(engine, layout)?.map(|found| found.mountpoint.into()));
     containers::stop(engine, layout, Grace::Wipe(&deleted))
 }
