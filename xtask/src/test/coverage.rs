@@ -42,6 +42,7 @@ const HELPERS: &[(&str, &str)] = &[
     ("tests/rustc-wrapper", "xtask/src/test/builds.rs"),
     ("tests/scenarios/start-kubelet", "tests/scenarios/harness/reference.py"),
     ("tests/situations/works", "tests/situations/README.md"),
+    ("tests/src/image.sh", "tests/src/image.rs"),
     ("tests/tests/software/entrypoint.sh", "tests/tests/software/spark-image.sh"),
 ];
 
