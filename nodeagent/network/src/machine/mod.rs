@@ -68,7 +68,7 @@ impl Uplink {
 
 /// Removes all that a node agent has added to the machine's network. Idempotent.
 pub async fn remove(pods: Cidr, services: Cidr) -> Result<(), String> {
-    for suffix in ["", "-services", "-policies", "-dns-policies", firewall::GUARD] {
+    for suffix in ["", "-services", "-policies", "-dns-policies", "-outcomes", firewall::GUARD] {
         nft::delete(Family::V4, &format!("{TABLE}{suffix}")).await?;
     }
     routes::apply(&[]).await?;
