@@ -290,9 +290,9 @@ impl OnOneEngine<'_> {
     fn examine(&self, facts: &mut Facts) -> Result<Vec<failures::Failure>> {
         facts.check_folder()?;
         let current = facts.layout();
-        // A restore has just removed the processes itself.
-        let is_unexplained = facts.has_containers() && !self.options.is_part_of_restore;
-        let failing = if is_unexplained { failures::of(self.images.engine, &current)? } else { Vec::new() };
+        let mut failing = if facts.has_containers() { failures::of(self.images.engine, &current)? } else { Vec::new() };
+        // A restore has just removed the processes itself. The containers that it has kept may still need a repair.
+        failing.retain(|failure| !(self.options.is_part_of_restore && failure.state == failures::State::Missing));
         if facts.saved().is_some_and(Saved::has_data) && current.etcd.is_none() {
             if !facts.in_volume {
                 current.check()?;
