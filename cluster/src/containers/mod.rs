@@ -250,7 +250,7 @@ pub fn stop(engine: &Engine, layout: &Layout, grace: pods::Grace<'_>) -> Result<
 
 /// For a restore: [`stop`] without a grace period, but the network and the nodes' places in it stay. They hold nothing of the state.
 pub fn stop_processes(engine: &Engine, layout: &Layout) -> Result<()> {
-    retrying(|| remove_with_pods(engine, layout, pods::NONE, |container| !container.name.ends_with("-net")))
+    retrying(|| remove_with_pods(engine, layout, pods::NONE, |container| plan::role(&container.name) != "net"))
 }
 
 fn remove_with_pods(engine: &Engine, layout: &Layout, grace: pods::Grace<'_>, includes: fn(&Present) -> bool) -> Result<()> {

@@ -49,7 +49,7 @@ impl Change {
 }
 
 /// `store` of `balsa-store2`, and `net` of `balsa-node1-net`.
-fn role(name: &str) -> &str {
+pub(super) fn role(name: &str) -> &str {
     name.rsplit('-').next().unwrap_or_default().trim_end_matches(|last: char| last.is_ascii_digit())
 }
 
