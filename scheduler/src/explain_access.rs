@@ -52,8 +52,8 @@ impl wire::scheduler_server::Scheduler for Guarded {
         let asked = request.get_ref();
         let answer = self.explanations.of(asked);
         // A leader that is cut off, or has lost its rights, knows no new pod either. `balsa up` asks in order to find that out.
-        if let Some(client) =
-            self.client.as_ref().filter(|_| answer.as_ref().is_err_and(|status| status.code() == Code::NotFound))
+        if let (Some(client), Err(status)) = (&self.client, &answer)
+            && status.code() == Code::NotFound
         {
             let found = client.get::<Pod>(&asked.namespace, &asked.pod).await.optional();
             found.map_err(|error| Status::unavailable(format!("the leader cannot read pods: {error}")))?;
