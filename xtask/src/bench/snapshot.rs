@@ -24,7 +24,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::figures::{joined, print_line};
+use super::figures::{joined, percentile, print_line};
 use super::{is_wanted, memory};
 use crate::program;
 
@@ -173,20 +173,34 @@ fn fill(size: Size) -> Result<()> {
     Ok(())
 }
 
-/// Times a restore and a wipe of a new cluster.
-fn restore_and_wipe(balsa: &Balsa) -> Result<[f64; 2]> {
-    let layout = start(balsa)?;
-    fill(USUAL)?;
-    balsa.run(&["snapshot", "save", NAME])?;
+/// Seconds from the start of these commands until the pods are Ready in new containers.
+fn seconds_to_ready(balsa: &Balsa, layout: &Layout, commands: &[&[&str]]) -> Result<f64> {
     let old = running_containers()?;
     let started = Instant::now();
-    balsa.run(&["snapshot", "restore", NAME])?;
-    wait_until_ready(&layout)?;
-    let restore = started.elapsed().as_secs_f64();
-    ensure!(old.is_disjoint(&running_containers()?), "a pod has kept its container across the restore");
+    for words in commands {
+        balsa.run(words)?;
+    }
+    wait_until_ready(layout)?;
+    let seconds = started.elapsed().as_secs_f64();
+    ensure!(old.is_disjoint(&running_containers()?), "a pod has kept its container across {commands:?}");
+    Ok(seconds)
+}
+
+/// Times a save, a restore, a restart and a wipe of a new cluster, and prints them. Returns the restore's ratio to the restart.
+fn one_round(balsa: &Balsa, about: &Value) -> Result<f64> {
+    let layout = start(balsa)?;
+    fill(USUAL)?;
+    let save = balsa.watch(&["save", NAME])?;
+    let restore = seconds_to_ready(balsa, &layout, &[&["snapshot", "restore", NAME]])?;
+    let restart = seconds_to_ready(balsa, &layout, &[&["down", "--grace=0"], &["up"]])?;
     let started = Instant::now();
     balsa.run(&["down", "--wipe"])?;
-    Ok([restore, started.elapsed().as_secs_f64()])
+    let figures = json!({
+        "wipe_seconds": started.elapsed().as_secs_f64(), "restore_seconds": restore, "down_and_up_seconds": restart,
+        "save_seconds": save["seconds"], "frozen_seconds": balsa.frozen_seconds()?,
+    });
+    print_line(&joined(about, figures));
+    Ok(restore / restart)
 }
 
 /// What an election would change: each store's Raft term, and the holders of the leaders' Leases.
@@ -231,12 +245,17 @@ fn each_verb(balsa: &Balsa, layout: &Layout, size: Size) -> Result<()> {
 /// Measures and prints. The workloads are `restore` and `growth`.
 pub fn measure(program: &Path, baseline: Option<&Path>, rounds: u32, only: &[String]) -> Result<()> {
     let open = |program| anyhow::Ok(Balsa { program: std::path::absolute(program)?, folder: tempfile::tempdir()? });
-    for round in (0..rounds).filter(|_| is_wanted(only, "restore")) {
-        for (system, program) in [("balsa", program)].into_iter().chain(baseline.map(|path| ("baseline", path))) {
-            let [restore, wipe] = restore_and_wipe(&open(program)?)?;
-            let about = json!({"bench": "snapshot-restore", "system": system, "round": round, "pods": PODS});
-            print_line(&joined(&about, json!({"megabytes": USUAL.megabytes, "restore_seconds": restore, "wipe_seconds": wipe})));
+    if is_wanted(only, "restore") {
+        let about = json!({"bench": "snapshot-restore", "pods": PODS, "megabytes": USUAL.megabytes, "files": USUAL.files});
+        let mut ratios = Vec::new();
+        for round in 0..rounds {
+            ratios.push(one_round(&open(program)?, &joined(&about, json!({"system": "balsa", "round": round})))?);
+            if let Some(baseline) = baseline {
+                one_round(&open(baseline)?, &joined(&about, json!({"system": "baseline", "round": round})))?;
+            }
         }
+        ratios.sort_by(f64::total_cmp);
+        print_line(&joined(&about, json!({"median_ratio": percentile(&ratios, 50.0)})));
     }
     if is_wanted(only, "growth") {
         let balsa = open(program)?;
