@@ -130,3 +130,18 @@ pub fn remove_all(engine: &Engine, layout: &Layout, node: Option<&str>, grace: G
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wipe_waits_only_for_pods_that_mount_the_users_files() {
+        let deleted = [PathBuf::from("/state/nodes")];
+        for (source, seconds) in [("/state/nodes/a", WIPE_GRACE), ("/volumes/uid-1/a", WIPE_GRACE), ("/state/mine", GRACE)] {
+            let container = serde_json::json!({"Labels": {POD_UID: "uid-1"}, "Mounts": [{"Source": source}]});
+            let container = serde_json::from_value(container).expect("a container");
+            assert_eq!(Grace::Wipe(&deleted).of_each(&[&container]), [seconds], "{source}");
+        }
+    }
+}

@@ -32,6 +32,9 @@ fn a_cluster_in_a_folder_gets_its_files_back_exactly() {
     laptop.set_mark("changed");
     laptop.exec("mark", "rm -r /v/odd");
     fs::write(folder.join("notes.txt"), "the user's").unwrap();
+    // A restore keeps this container, and has to repair it.
+    docker(&["network", "disconnect", &format!("{}_cluster", laptop.name), &format!("{}-node1-net", laptop.name)])
+        .expect_success();
     laptop.snapshot(&["restore", &snapshot.name, &state]);
     assert_eq!(laptop.mark(), "saved");
     assert_eq!(laptop.exec("mark", SHOW_ODD_FILES), files);
