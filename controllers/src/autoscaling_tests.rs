@@ -2,7 +2,7 @@
 
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::ApiError;
-use balsa_client::testing::FakeApi;
+use balsa_client_fake::FakeApi;
 use balsa_process::pki::{Authority, not_after, signing_key_pem};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::apps::v1::Deployment;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::events::EventRecorder;
-use balsa_client::testing::FakeApi;
 use balsa_client::{ApiError, Cause, DeleteOptions};
+use balsa_client_fake::FakeApi;
 use clap::Parser as _;
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::api::coordination::v1::Lease;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use balsa_client::testing::FakeApi;
 use balsa_client::{ApiError, Cause, DeleteOptions, Patch};
+use balsa_client_fake::FakeApi;
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::api::core::v1::{LimitRange, Pod, Secret};
 use serde_json::json;

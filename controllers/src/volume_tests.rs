@@ -1,8 +1,8 @@
 //! Claims and volumes against an apiserver in memory; the test plays scheduler, node agents and a CSI driver.
 
 use balsa_api::builtin_storage::{HELD, REMOVE};
-use balsa_client::testing::FakeApi;
 use balsa_client::{ApiError, Cause, DeleteOptions, Patch};
+use balsa_client_fake::FakeApi;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::{CSINode, StorageClass, VolumeAttachment};
 use serde_json::{Value, json};

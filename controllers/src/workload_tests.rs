@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use balsa_client::testing::FakeApi;
 use balsa_client::{ApiError, Cause, DeleteOptions, Patch};
+use balsa_client_fake::FakeApi;
 use k8s_openapi::api::apps::v1::{ControllerRevision, DaemonSet, StatefulSet};
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};

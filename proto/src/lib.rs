@@ -75,4 +75,6 @@ pub mod observer {
 }
 
 #[warn(clippy::all)]
+pub mod status;
+#[warn(clippy::all)]
 pub mod steps;

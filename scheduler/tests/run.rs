@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use balsa_api::status::ApiError;
-use balsa_client::testing::FakeApi;
+use balsa_client_fake::FakeApi;
 use balsa_proto::scheduler::ExplainRequest;
 use balsa_proto::scheduler::scheduler_client::SchedulerClient;
 use balsa_scheduler::{Config, run};

@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 49] = [
+pub const ARROWS: [(&str, &[&str]); 50] = [
     ("proto", &[]),
     ("lib/duration", &[]),
     ("lib/units", &["duration"]),
@@ -18,6 +18,7 @@ pub const ARROWS: [(&str, &[&str]); 49] = [
     ("lib/chance", &[]),
     ("lib/simulator", &["chance", "process"]),
     ("lib/client", &["api", "process", "proto"]),
+    ("lib/client/fake", &["api", "client", "process", "proto"]),
     ("lib/databases", &["proto"]),
     ("lib/disk", &["engine", "host"]),
     ("lib/engine", &["host", "units"]),

@@ -221,7 +221,7 @@ impl Client {
                 has_retry_after: false,
             },
             Err(status) => {
-                let json = status.metadata().get_bin("balsa-status-bin").and_then(|json| json.to_bytes().ok());
+                let json = status.metadata().get_bin(balsa_proto::status::METADATA).and_then(|json| json.to_bytes().ok());
                 let error = json.and_then(|json| ApiError::from_json(&json)).unwrap_or_else(|| panic!("no Status in {status}"));
                 Answer { code: error.code, body: error.to_value(), has_retry_after: error.details.retry_after_seconds > 0 }
             }

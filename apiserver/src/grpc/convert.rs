@@ -3,8 +3,7 @@
 use balsa_api::kind::{Kind, KindRef};
 use balsa_api::status::ApiError;
 use balsa_proto::api::{Object, Resource, WatchEvent, watch_event};
-use tonic::metadata::{MetadataMap, MetadataValue};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::pipeline::Api;
 use crate::pipeline::read::Seen;
@@ -101,21 +100,5 @@ pub fn event(kind: &dyn Kind, notice: Notice) -> Option<WatchEvent> {
 
 /// An error as gRPC has it, the Status beside it.
 pub fn status(error: ApiError) -> Status {
-    let code = match error.code {
-        400 | 413 | 415 | 422 => Code::InvalidArgument,
-        401 => Code::Unauthenticated,
-        403 => Code::PermissionDenied,
-        404 => Code::NotFound,
-        405 | 501 => Code::Unimplemented,
-        409 if error.is_already_exists() => Code::AlreadyExists,
-        409 => Code::Aborted,
-        410 => Code::OutOfRange,
-        429 => Code::ResourceExhausted,
-        503 => Code::Unavailable,
-        504 => Code::DeadlineExceeded,
-        _ => Code::Internal,
-    };
-    let mut metadata = MetadataMap::new();
-    metadata.insert_bin("balsa-status-bin", MetadataValue::from_bytes(&error.to_json()));
-    Status::with_metadata(code, error.message, metadata)
+    balsa_proto::status::to_grpc(error.code, &error.reason, &error.message, &error.to_json())
 }

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
     use crate::cluster_tests::shared;
     use crate::testing::{at, pod};
-    use balsa_client::testing::FakeApi;
+    use balsa_client_fake::FakeApi;
 
     fn targeted(name: &str, since: Timestamp, reason: &str) -> Pod {
         let mut pod = Pod::clone(&pod(name).on("n1").phase("Running").arc());

@@ -248,7 +248,7 @@ impl Beginning {
 #[cfg(test)]
 mod tests {
     use balsa_client::ApiError;
-    use balsa_client::testing::FakeApi;
+    use balsa_client_fake::FakeApi;
     use k8s_openapi::api::core::v1::LimitRange;
     use serde_json::json;
     use tokio::time::Instant;

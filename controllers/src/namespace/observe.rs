@@ -110,7 +110,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_unavailable_api_service_is_reported_from_its_condition() {
-        let api = balsa_client::testing::FakeApi::start().await;
+        let api = balsa_client_fake::FakeApi::start().await;
         let service = serde_json::json!({"metadata": {"name": "v1.down.test"},
             "spec": {"group": "down.test", "version": "v1", "service": {"name": "s", "namespace": "default"}},
             "status": {"conditions": [{"type": "Available", "status": "False", "message": "no endpoints"}]}});

@@ -85,7 +85,7 @@ impl Reconciler for NodeIpam {
 #[cfg(test)]
 mod tests {
     use balsa_client::ApiError;
-    use balsa_client::testing::FakeApi;
+    use balsa_client_fake::FakeApi;
 
     use super::*;
     use crate::cluster_tests::{node, shared, two_nodes};

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use balsa_client::ApiError;
-use balsa_client::testing::FakeApi;
+use balsa_client_fake::FakeApi;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::jiff::Timestamp;
 use proptest::prelude::*;

@@ -1,6 +1,6 @@
 //! The controller with informers that lag behind the API server.
 
-use balsa_client::testing::FakeApi;
+use balsa_client_fake::FakeApi;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, ResourceQuota};
 use serde_json::{Value, json};
 use tokio_util::sync::{CancellationToken, DropGuard};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use balsa_client::testing::{FakeApi, Written};
+use balsa_client_fake::{FakeApi, Written};
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::VolumeAttachment;

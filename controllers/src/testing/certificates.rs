@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use balsa_client::testing::{FakeApi, Written};
+use balsa_client_fake::{FakeApi, Written};
 use balsa_process::lock::Mutex;
 use balsa_process::pki::{Authority, not_after, signing_key_pem};
 use k8s_openapi::ByteString;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use balsa_client::testing::{FakeApi, Written};
+use balsa_client_fake::{FakeApi, Written};
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{Node, NodeSpec, Pod, Taint};
 use k8s_openapi::jiff::Timestamp;

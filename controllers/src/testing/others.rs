@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use balsa_client::testing::{FakeApi, Written};
+use balsa_client_fake::{FakeApi, Written};
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{EndpointSubset, Endpoints, Pod, Service};

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use balsa_client::Object;
-use balsa_client::testing::{FakeApi, Written};
+use balsa_client_fake::{FakeApi, Written};
 use k8s_openapi::jiff::Timestamp;
 use proptest::prelude::*;
 use serde_json::Value;

@@ -6,9 +6,6 @@ use balsa_api::status::ApiError;
 use thiserror::Error as ThisError;
 use tonic::{Code, Status};
 
-/// The metadata key under which a gRPC error carries a Kubernetes `Status` as JSON.
-pub(crate) const STATUS_METADATA: &str = "balsa-status-bin";
-
 /// The result of a call.
 pub type Result<T> = std::result::Result<T, Error>;
 
@@ -96,7 +93,7 @@ impl From<ApiError> for Error {
 /// Reads a gRPC status. Where it carries no Kubernetes `Status`, its code decides: codes that a proxy or the
 /// transport itself produces mean that there was no answer.
 pub(crate) fn from_status(status: &Status) -> Error {
-    if let Some(value) = status.metadata().get_bin(STATUS_METADATA)
+    if let Some(value) = status.metadata().get_bin(balsa_proto::status::METADATA)
         && let Ok(json) = value.to_bytes()
         && let Some(error) = ApiError::from_json(&json)
     {
@@ -123,28 +120,6 @@ pub(crate) fn was_never_sent(status: &Status) -> bool {
     balsa_process::errors::causes(status).any(|cause| cause.is::<tonic::ConnectError>())
 }
 
-/// The gRPC status that carries `error`, as the apiserver sends it.
-#[cfg(any(test, feature = "test-util"))]
-pub fn to_status(error: &ApiError) -> Status {
-    let code = match error.code {
-        400 | 422 => Code::InvalidArgument,
-        401 => Code::Unauthenticated,
-        403 => Code::PermissionDenied,
-        404 => Code::NotFound,
-        409 if error.reason == "AlreadyExists" => Code::AlreadyExists,
-        409 => Code::Aborted,
-        410 => Code::OutOfRange,
-        413 | 429 => Code::ResourceExhausted,
-        405 => Code::Unimplemented,
-        503 => Code::Unavailable,
-        504 => Code::DeadlineExceeded,
-        _ => Code::Internal,
-    };
-    let mut metadata = tonic::metadata::MetadataMap::new();
-    metadata.insert_bin(STATUS_METADATA, tonic::metadata::MetadataValue::from_bytes(&error.to_json()));
-    Status::with_metadata(code, error.message.clone(), metadata)
-}
-
 #[cfg(test)]
 mod tests {
     use balsa_api::meta::GroupVersionResource;
@@ -155,7 +130,7 @@ mod tests {
     fn a_kubernetes_status_survives_the_wire() {
         let pods = GroupVersionResource::new("", "v1", "pods");
         let sent = ApiError::modified(&pods, "web");
-        let received = from_status(&to_status(&sent));
+        let received = from_status(&crate::testing::to_status(&sent));
         assert!(received.is_conflict());
         assert_eq!(received.api(), Some(&sent));
     }

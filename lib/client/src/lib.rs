@@ -12,6 +12,9 @@
 
 #![forbid(unsafe_code)]
 
+#[cfg(test)]
+extern crate self as balsa_client;
+
 mod client;
 mod complete;
 mod endpoints;
@@ -21,8 +24,10 @@ pub mod informer;
 pub mod leader;
 mod metrics;
 mod object;
-#[cfg(feature = "test-util")]
 mod steps;
+// As a dependency, the fake would bring a second copy of this crate, with other types.
+#[cfg(test)]
+#[path = "../fake/src/lib.rs"]
 pub mod testing;
 mod term;
 mod untyped;

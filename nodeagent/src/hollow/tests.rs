@@ -1,7 +1,7 @@
 //! Hollow nodes against an apiserver in memory, over the real wire.
 
-use balsa_client::testing::FakeApi;
 use balsa_client::{Cause, DeleteOptions};
+use balsa_client_fake::FakeApi;
 use clap::Parser as _;
 use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Value, json};

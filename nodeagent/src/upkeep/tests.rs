@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use balsa_client::testing::FakeApi;
+use balsa_client_fake::FakeApi;
 use clap::Parser as _;
 use k8s_openapi::api::core::v1::{Event, Node, Pod};
 use serde_json::json;

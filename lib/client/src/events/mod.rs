@@ -4,7 +4,7 @@
 //! [`correlator`].
 
 pub mod correlator;
-#[cfg(all(test, feature = "test-util"))]
+#[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;

@@ -1,7 +1,5 @@
 //! The informer against the apiserver double.
 
-#![cfg(feature = "test-util")]
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 

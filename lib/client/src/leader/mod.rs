@@ -5,7 +5,7 @@
 mod health;
 mod identity;
 pub mod rules;
-#[cfg(all(test, feature = "test-util"))]
+#[cfg(test)]
 mod tests;
 
 use std::fs::File;

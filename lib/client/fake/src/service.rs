@@ -15,9 +15,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use wire::watch_event::Type;
 
-use super::Shared;
 use super::store::{Entry, strategic, text};
-use crate::error::to_status;
+use super::{Shared, to_status};
 
 #[derive(Clone)]
 pub(super) struct Service {

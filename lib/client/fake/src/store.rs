@@ -223,7 +223,7 @@ impl Store {
         if let Some(finalizer) = finalizer {
             object = strategic(resource, &object, &json!({"metadata": {"finalizers": [finalizer]}}))?;
         }
-        let over = matches!(text(&object, "/status/phase"), "Succeeded" | "Failed");
+        let over = balsa_api::pod::is_terminal_phase(text(&object, "/status/phase"));
         let grace = match resource.resource.as_str() {
             "pods" if over || text(&object, "/spec/nodeName").is_empty() => 0,
             "pods" => request.grace_period_seconds.unwrap_or_else(|| {

@@ -1,4 +1,4 @@
-//! An apiserver in memory, for tests of whoever uses this crate (feature `test-util`).
+//! An apiserver in memory, for tests of whoever uses `balsa-client`.
 //!
 //! It speaks the real wire (`balsa.api.v1` over plaintext gRPC on a loopback port) and keeps the rules that clients
 //! lean on: revisions, preconditions, status apart from the rest, finalizers, graceful deletion of pods, selectors,
@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use balsa_api::meta::GroupVersionResource;
 use balsa_api::status::ApiError;
+use balsa_client::{Client, ClientConfig, Object, resource_of};
 use balsa_process::lock::Mutex;
 use balsa_proto::api::api_server::ApiServer;
 use rand::rngs::StdRng;
@@ -23,8 +24,10 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tokio_util::sync::CancellationToken;
 
 use self::store::Store;
-use crate::client::{Client, ClientConfig};
-use crate::object::{Object, resource_of};
+
+pub(crate) fn to_status(error: &ApiError) -> tonic::Status {
+    balsa_proto::status::to_grpc(error.code, &error.reason, &error.message, &error.to_json())
+}
 
 /// A running apiserver double; it stops when the value is dropped.
 pub struct FakeApi {
