@@ -82,6 +82,10 @@ fn uid(job: &Job) -> &str {
     job.metadata.uid.as_deref().unwrap_or_default()
 }
 
+fn scheduled_at(job: &Job) -> Option<Timestamp> {
+    job.metadata.annotations.as_ref()?.get(SCHEDULED_AT)?.parse().ok()
+}
+
 fn delete(job: &Job) -> Action {
     Action::Delete { job: name(job).to_owned(), uid: uid(job).to_owned() }
 }
@@ -274,7 +278,14 @@ pub fn plan(cron: &CronJob, observed: &Observed, now: Timestamp) -> Plan<Action,
     let stored = cron.status.clone().unwrap_or_default();
     let mut status = stored.clone();
     review(observed, &mut status, &mut plan.actions);
-    for job in surplus(spec, &observed.jobs) {
+    // The write of the status can fail after a Job has started. Then only the Job keeps its time from being started again.
+    let last = stored.last_schedule_time.as_ref().map(|time| time.0);
+    let unrecorded_time = |job: &Job| scheduled_at(job).filter(|at| Some(*at) > last && *at <= now);
+    let finished = observed.jobs.iter().filter(|job| job_end(job).is_some());
+    if let Some(at) = finished.filter_map(|job| unrecorded_time(job)).max() {
+        status.last_schedule_time = time::api(at);
+    }
+    for job in surplus(spec, &observed.jobs).into_iter().filter(|job| unrecorded_time(job).is_none()) {
         plan.actions.push(Action::Prune { job: name(&job).to_owned(), uid: uid(&job).to_owned() });
         status.active.get_or_insert_default().retain(|reference| reference.uid.as_deref() != Some(uid(&job)));
     }

@@ -223,3 +223,20 @@ proptest! {
         }
     }
 }
+
+/// A change of the CronJob can make the write of its status fail after the Job has started.
+#[test]
+fn a_finished_job_stays_until_its_time_is_in_the_status() {
+    let mut done = Job::clone(&job("tick-29923800", Some(("Complete", "2026-11-23T10:00:05Z"))));
+    done.metadata.annotations = Some([(SCHEDULED_AT.to_owned(), "2026-11-23T15:30:00+05:30".to_owned())].into());
+    let observed = Observed { jobs: vec![Arc::new(done)], ..Observed::default() };
+    let now = "2026-11-23T10:00:06Z";
+    for suspend in [true, false] {
+        let mut cron = cron(&json!({"successfulJobsHistoryLimit": 0, "suspend": suspend}));
+        assert_eq!(lines(&cron, &observed, now), [""; 0]);
+        cron.status = plan(&cron, &observed, second(now)).status;
+        assert_eq!(lines(&cron, &observed, now), ["delete tick-29923800"]);
+        cron.spec.suspend = Some(false);
+        assert_eq!(lines(&cron, &Observed::default(), now), [""; 0]);
+    }
+}
