@@ -49,7 +49,7 @@ fn holds_up(record: &Record, fault: &Disturbance, difference: &Difference) -> bo
         Part::Store => !is_replaced(run.stores, 3),
         Part::Apiserver => !is_replaced(run.apiservers.len(), 2),
         Part::Scheduler => difference.needs_scheduler && !is_replaced(run.schedulers, 2),
-        Part::Controllers => !is_replaced(run.controllers, 2),
+        Part::Controllers => difference.restarts_with_leader || !is_replaced(run.controllers, 2),
     }
 }
 

@@ -404,6 +404,9 @@ fn a_leader_that_is_down_excuses_a_standstill_only_without_a_standby() {
     passes(progress::no_standstill, &record);
     record.simulated.as_mut().unwrap().controllers = 2;
     fails(progress::no_standstill, &record, "150.0 s");
+    record.simulated.as_mut().unwrap().lapses[0].difference.restarts_with_leader = true;
+    passes(progress::no_standstill, &record);
+    record.simulated.as_mut().unwrap().lapses[0].difference.restarts_with_leader = false;
     disturb(&mut record, "c2", Part::Controllers, 0, 150);
     passes(progress::no_standstill, &record);
 }

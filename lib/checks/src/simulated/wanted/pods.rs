@@ -86,7 +86,8 @@ pub fn node(look: &Look<'_>, node: &Change) -> Compared {
     if node.is_ready() {
         let is_heard =
             look.renewals.get(node.name()).and_then(|times| times.last()).is_some_and(|renewed| renewed + NODE_GRACE > look.at);
-        require(is_heard, node, "is Ready without renewing its Lease")?;
+        require(is_heard, node, "is Ready without renewing its Lease")
+            .map_err(|silent| Difference { restarts_with_leader: true, ..silent })?;
         let is_cordoned = node.node().and_then(|node| node.spec.as_ref()?.unschedulable) == Some(true);
         let shows_cordon = node.taints().iter().any(|taint| taint.key == "node.kubernetes.io/unschedulable");
         require(is_cordoned == shows_cordon, node, "has taints that do not match its cordon")?;
