@@ -406,6 +406,9 @@ fn a_leader_that_is_down_excuses_a_standstill_only_without_a_standby() {
     fails(progress::no_standstill, &record, "150.0 s");
     record.simulated.as_mut().unwrap().lapses[0].difference.restarts_with_leader = true;
     passes(progress::no_standstill, &record);
+    record.simulated.as_mut().unwrap().disturbances[0].to = 10 * SECOND;
+    fails(progress::no_standstill, &record, "140.0 s");
+    record.simulated.as_mut().unwrap().disturbances[0].to = 150 * SECOND;
     record.simulated.as_mut().unwrap().lapses[0].difference.restarts_with_leader = false;
     disturb(&mut record, "c2", Part::Controllers, 0, 150);
     passes(progress::no_standstill, &record);
