@@ -352,7 +352,7 @@ pub struct Difference {
     pub node: Option<String>,
     /// It is a pod without a node.
     pub needs_scheduler: bool,
-    /// It is a silent node, whose grace period each new leader of the controllers starts again.
+    /// It is a Ready node with an expired Lease. A new leader of the controllers restarts its grace period.
     pub restarts_with_leader: bool,
     /// How long Kubernetes waits here on purpose, as in a grace period or a back-off.
     pub wait: Micros,

@@ -1,4 +1,4 @@
-//! An apiserver in memory, for tests of whoever uses `balsa-client`.
+//! An apiserver in memory, for the tests of `balsa-client` and its dependents.
 //!
 //! It speaks the real wire (`balsa.api.v1` over plaintext gRPC on a loopback port) and keeps the rules that clients
 //! lean on: revisions, preconditions, status apart from the rest, finalizers, graceful deletion of pods, selectors,
