@@ -182,14 +182,6 @@ fn told(api: &FakeApi) -> Option<String> {
     Some(api.get::<Node>("", "n1")?.status?.volumes_attached?.first()?.name.clone())
 }
 
-/// A volume that `n1` has attached for pod `one`, and a second name of it: the node's.
-async fn attached(api: &FakeApi) -> (VolumeAttachment, String) {
-    let attachment = asked(api).await;
-    api.put(&attachment);
-    let name = api.until("its node is told", told).await;
-    (attachment, name)
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_forgets_is_told_again() {
     let api = api_with_namespace().await;
@@ -225,10 +217,17 @@ async fn an_attachment_that_came_and_went_unseen_is_created_again() {
 async fn a_node_is_asked_before_a_volume_is_taken_from_it() {
     let api = api_with_namespace().await;
     let leading = Leading::start(&api, "1h");
-    let (_, name) = attached(&api).await;
-    // It uses the volume, which only it knows.
+    let attachment = asked(&api).await;
+    // Held before the node is told: a controller that had seen that would first take it back, and stop at the conflict.
     api.hold("nodes");
-    api.change::<Node>("", "n1", |node| node.status.get_or_insert_default().volumes_in_use = Some(vec![name]));
+    api.put(&attachment);
+    let name = api.until("its node is told", told).await;
+    // It uses the volume, which only it knows.
+    api.change::<Node>("", "n1", |node| {
+        let status = node.status.get_or_insert_default();
+        status.volumes_in_use = Some(vec![name]);
+        status.volumes_attached = None;
+    });
     let known = api.requests().len();
     api.remove::<Pod>("default", "one");
     api.until("it is asked", |api| api.requests().iter().skip(known).any(|request| request == "GET nodes /n1").then_some(())).await;
@@ -244,7 +243,9 @@ async fn a_node_is_asked_before_a_volume_is_taken_from_it() {
 async fn one_node_gets_a_volume_that_two_ask_for() {
     let api = api_with_namespace().await;
     let leading = Leading::start(&api, "1h");
-    let (mut attachment, _) = attached(&api).await;
+    let mut attachment = asked(&api).await;
+    api.put(&attachment);
+    api.until("its node is told", told).await;
     api.put(&node("n2"));
     api.remove::<Pod>("default", "one");
     api.until("it is taken back", |api| api.list::<VolumeAttachment>().is_empty().then_some(())).await;
