@@ -161,12 +161,11 @@ fn start(balsa: &Balsa) -> Result<Layout> {
 
 /// Replaces the pods' data by random bytes, which cannot be compressed.
 fn fill(size: Size) -> Result<()> {
-    let bytes = size.megabytes * 1_000_000;
-    let script = format!(
-        "rm -rf /v/files; mkdir /v/files; cd /v/files; head -c {} /dev/urandom | split -a 4 -b {}; sync -f .",
-        bytes / PODS,
-        bytes / size.files
-    );
+    let bytes = size.megabytes * 1_000_000 / size.files;
+    let files = size.files / PODS;
+    // Not by `split`: a program outside its checkout may use the distribution's busybox, which lacks it.
+    let write = format!("for file in $(seq {files}); do head -c {bytes} /dev/urandom >$file; done; test -s {files}");
+    let script = format!("rm -rf /v/files; mkdir /v/files; cd /v/files; {write}; sync -f .");
     for container in running_containers()? {
         run::output(&mut engine::docker(&["exec", &container, "sh", "-ec", &script]))?;
     }
