@@ -1,5 +1,6 @@
 //! Builds the shell lines of `Finding::command`. A builder returns `None` where the line would change nothing, or is not safe.
 
+use balsa_api::volume_matching::SELECTED_NODE;
 use serde_json::{Value, json};
 
 use super::{change, pods, state};
@@ -7,8 +8,10 @@ use crate::content::Content;
 use crate::facts::Facts;
 use crate::object::Object;
 
+/// Follows a patch, and prints the patched object without storing it.
+const PRINT: &str = "--dry-run=client -o json";
 /// The end of a line that deletes an object and creates it again.
-const REPLACE: &str = "--dry-run=client -o json | kubectl replace --force -f -";
+const REPLACE: &str = "kubectl replace --force -f -";
 
 /// One word for `sh`.
 pub fn quote(word: &str) -> String {
@@ -151,13 +154,15 @@ pub fn replace(facts: &Facts, object: &Object, change: impl FnOnce(&mut Value)) 
                 remove(json, "/spec/template/metadata/labels", label);
             }
         }
-        if object.kind() == "PersistentVolumeClaim" {
-            for key in map!(object, metadata.annotations).keys().filter(|key| key.starts_with("volume.")) {
-                remove(json, "/metadata/annotations", key);
-            }
-        }
     })?;
-    Some(format!("{patch} {REPLACE}"))
+    let mut line = format!("{patch} {PRINT}");
+    if object.kind() == "PersistentVolumeClaim" {
+        // The selected node comes and goes while provisioning fails, and a JSON patch cannot remove what is absent.
+        let others = map!(object, metadata.annotations).keys().filter(|key| key.starts_with("volume.") && *key != SELECTED_NODE);
+        let removals = others.map(String::as_str).chain([SELECTED_NODE]).map(|key| quote(&format!("{key}-")));
+        line += &format!(" | kubectl annotate --local -f - -o json {}", Vec::from_iter(removals).join(" "));
+    }
+    Some(format!("{line} | {REPLACE}"))
 }
 
 /// `serviceName` is immutable. So the StatefulSet is created again while its pods and claims stay, and then restarted.
@@ -170,7 +175,7 @@ pub fn set_service_name(set: &Object, name: &str) -> Option<String> {
         json["spec"]["serviceName"] = json!(name);
         remove(json, "/metadata", "uid");
     })?;
-    Some(chain(format!("{patch} {REPLACE} --cascade=orphan"), [kubectl("rollout restart", set, &[])]))
+    Some(chain(format!("{patch} {PRINT} | {REPLACE} --cascade=orphan"), [kubectl("rollout restart", set, &[])]))
 }
 
 /// A repair, followed by a new run of the Job that has failed for the lack of it. A CronJob starts its next run itself.
