@@ -1,6 +1,6 @@
 # The toolchains for other systems, for scripts that have set $root to the checkout.
 cache=$(realpath -m "${BALSA_PORTS:-$HOME/.cache/balsa/ports}")
-# conda-forge has no standard library for macOS of the project's own version.
+# conda-forge has no standard library for macOS of the project's own version, so these builds need --ignore-rust-version.
 rust=1.96.0
 mkdir -p "$cache"
 export CARGO_TARGET_DIR=$cache/target CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_INCREMENTAL=0
@@ -13,9 +13,11 @@ need() { for tool; do command -v "$tool" >/dev/null || fail "$tool is not instal
 # conda FOLDER ARGUMENTS...
 conda() {
     local program
-    [ -d "$cache/$1/conda-meta" ] && return
+    [ -e "$cache/$1/.complete" ] && return
     program=$(type -P micromamba || type -P conda || type -P "${CONDA:-}/bin/conda") || fail "neither micromamba nor conda is installed"
+    rm -rf "${cache:?}/$1"
     "$program" create -y -q -p "$cache/$1" --override-channels -c conda-forge "${@:2}"
+    touch "$cache/$1/.complete"
 }
 
 python_tools() {
