@@ -92,7 +92,7 @@ pub struct Options {
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
     /// The store to measure, in place of one that is built for it; for `store`, `failover`, `api` and `creates`.
-    /// For `ingress`, `kind`, `outcomes`, `sim`, `snapshot`, `transactions`, `up` and `why`, `balsa`.
+    /// For `ingress`, `kind`, `outcomes`, `page`, `sim`, `snapshot`, `transactions`, `up` and `why`, `balsa`.
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
     /// The apiserver to measure, in place of one that is built for it; for `api`, `creates` and `failover`.
@@ -197,7 +197,7 @@ pub fn bench(options: &Options) -> Result<()> {
         why::measure(&program()?, options.pods.unwrap_or(1000) as usize, options.rounds())?;
     }
     if wants(Benchmark::Page) {
-        page::measure(options.pods.unwrap_or(1000))?;
+        page::measure(&program()?, options.pods.unwrap_or(1000))?;
     }
     if wants(Benchmark::Transactions) {
         transactions::measure(&program()?, options.rounds())?;

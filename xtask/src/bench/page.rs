@@ -1,6 +1,8 @@
 //! The web page: the time to its first picture, from a write to the screen, and between frames. `addons/web/page/scripts/bench.ts`
 //! measures; this gives it a cluster with hollow nodes.
 
+use std::path::Path;
+
 use anyhow::Result;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::settings::Settings;
@@ -33,7 +35,8 @@ fn with_hollow_nodes(layout: &Layout, pods: u32) -> Result<()> {
     Ok(measured?)
 }
 
-pub fn measure(pods: u32) -> Result<()> {
+pub fn measure(balsa: &Path, pods: u32) -> Result<()> {
+    program::choose(balsa)?;
     let (cluster, state) = ("balsa-bench-page".to_owned(), select::repository()?.join(".balsa/bench-page"));
     let settings = Settings { cluster: Some(cluster), state: Some(state), nodes: Some(1), ..Settings::default() };
     program::up(&settings)?;
