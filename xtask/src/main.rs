@@ -7,6 +7,7 @@
 mod bench;
 mod build;
 mod front_end;
+mod machine;
 mod notices;
 mod package;
 mod peers;

@@ -48,7 +48,7 @@ pub struct Options {
     /// The part of the rotation that `extended` runs [default: by the commit's hash].
     #[arg(long, value_name = "NUMBER", env = "BALSA_TEST_ROTATION", value_parser = value_parser!(u8).range(1..=ROTATION as i64))]
     rotation: Option<u8>,
-    /// How many tests on clusters run at once [default: twice the CPUs; for `quick`, 1].
+    /// How many tests on clusters run at once, at most [default: twice the CPUs; for `quick`, 1].
     #[arg(long, value_name = "NUMBER", conflicts_with = "keep", value_parser = value_parser!(u16).range(1..=i64::from(SLOTS)))]
     jobs: Option<u16>,
     /// Compile the tests of `quick`, write cargo's list of the programs to this file, and run nothing.
@@ -104,7 +104,7 @@ impl Options {
         let waiting = self.jobs.unwrap_or(waiting);
         // Many unit tests wait for timers. Several clusters fill those gaps.
         let computing = if waiting > 1 { cpus } else { 2 * cpus };
-        Size { waiting, computing }
+        Size { waiting, computing, cpus }
     }
 
     /// The command that runs this test in the same way.

@@ -1,7 +1,7 @@
 //! Runs the tests: those that wait beside those that compute, then those that need the machine alone, then the retries.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use balsa_cluster::support::system;
@@ -14,12 +14,24 @@ use super::results::{Outcome, Record, Results};
 use super::selection::Test;
 use super::summary;
 use super::worker::{Environment, Worker};
+use crate::machine::load_average;
+
+/// The load average for each CPU above which one more cluster only makes the other tests miss their deadlines.
+const OVERLOAD: f64 = 6.0;
 
 /// How many tests of each kind run at once.
 #[derive(Clone, Copy, Debug)]
 pub struct Size {
     pub waiting: u16,
     pub computing: u16,
+    pub cpus: u16,
+}
+
+impl Size {
+    /// One worker for each CPU goes on at any load, which in a container is that of the whole host.
+    fn holds_back(self, slot: u16, load: f64) -> bool {
+        slot >= self.cpus && load > OVERLOAD * f64::from(self.cpus)
+    }
 }
 
 pub struct Pool<'a> {
@@ -112,7 +124,11 @@ impl Pool<'_> {
     }
 
     fn work(&self, worker: &mut Worker, queue: &Mutex<Queue>, takes: &[Load]) {
-        while !is_interrupted() {
+        while !is_interrupted() && lock(queue).pending.iter().any(|test| takes.contains(&test.load())) {
+            if self.size.holds_back(worker.slot, load_average()) {
+                std::thread::sleep(Duration::from_secs(1));
+                continue;
+            }
             let Some(test) = lock(queue).start(takes, worker.suite) else { return };
             let outcome = self.attempt(worker, test, None);
             let mut queue = lock(queue);
@@ -187,7 +203,7 @@ mod tests {
         ];
         let results = Results::open(folder.path().join("results"), &Inputs::default(), &tests, false)?;
         let environment = Environment { engine: None, needs: Needs::default(), go_flags: String::new() };
-        let size = Size { waiting: 0, computing: 2 };
+        let size = Size { waiting: 0, computing: 2, cpus: 2 };
         Pool { environment: &environment, results: &results, size, keep: false }.run(&Vec::from_iter(&tests))?;
 
         let [flaky, sound] = tests.each_ref().map(|test| results.of(test).expect("a record"));
@@ -195,6 +211,13 @@ mod tests {
         assert!(flaky.first_failure.is_some_and(|cause| cause.contains("too busy")));
         assert_eq!(sound.first_failure, None);
         Ok(())
+    }
+
+    #[test]
+    fn an_overloaded_machine_starts_one_test_for_each_cpu() {
+        let size = Size { waiting: 4, computing: 2, cpus: 2 };
+        assert_eq!([0, 1, 2, 3].map(|slot| size.holds_back(slot, 30.0)), [false, false, true, true]);
+        assert!(!size.holds_back(3, 8.0));
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub struct Environment {
 
 pub struct Worker<'a> {
     environment: &'a Environment,
-    slot: u16,
+    pub slot: u16,
     /// The suite for which it has run the preparation, and has the cluster.
     pub suite: Option<&'static Suite>,
     cluster: Option<TestCluster>,

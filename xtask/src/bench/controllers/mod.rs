@@ -15,8 +15,9 @@ use serde_json::{Value, json};
 use super::cluster::kubelet::Kubelets;
 use super::cluster::load::Load;
 use super::cluster::watch::Lines;
-use super::cluster::{self, Cluster, Side, Usage, load_average};
+use super::cluster::{self, Cluster, Side, Usage};
 use super::figures::{joined, print_line};
+use crate::machine::load_average;
 
 const LIMIT: Duration = Duration::from_secs(1800);
 const NAMESPACE: &str = "bench";

@@ -9,9 +9,9 @@ use std::time::Instant;
 use anyhow::{Context as _, Result};
 use serde_json::{Map, Value, json};
 
-use crate::bench::cluster::load_average;
 use crate::bench::figures::cpu_fields;
 use crate::bench::memory::kibibytes;
+use crate::machine::load_average;
 
 /// CPU time of a process and the children it has waited for.
 struct Cpu {

@@ -18,8 +18,9 @@ use self::workloads::{ALL, Measure, PACE, Workload};
 use super::cluster::bound::Bound;
 use super::cluster::load::{AT_ONCE, Load};
 use super::cluster::nodes::{self, NAMESPACES};
-use super::cluster::{self, Cluster, Side, load_average};
+use super::cluster::{self, Cluster, Side};
 use super::figures::{joined, percentile, print_line};
+use crate::machine::load_average;
 
 /// A workload that is not done by then is reported with its progress.
 const LIMIT: Duration = Duration::from_secs(900);
