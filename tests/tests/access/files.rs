@@ -74,7 +74,6 @@ fn another_user_gets_nothing(laptop: &Laptop, state: Option<&Path>) {
     assert_closed(&folders);
 }
 
-#[balsa_tests::mark(core)]
 #[test]
 fn another_user_gets_nothing_of_a_folder() {
     let Some(laptop) = as_root("access-folder") else { return };

@@ -38,7 +38,6 @@ fn serve(laptop: &Laptop, namespace: &str, name: &str, script: &str) {
     expose(laptop, namespace, name, &format!("{name}.localhost"), &service);
 }
 
-#[balsa_tests::mark(core)]
 #[test]
 fn a_loop_and_floods_leave_another_host_answered() {
     balsa_process::service::raise_open_file_limit();

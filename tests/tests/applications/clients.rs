@@ -27,7 +27,6 @@ fn experiment(checks: &str) -> String {
     format!("for: 5s\nchecks:\n  - {checks}\nfaults: [{{fault: pause, target: 'pod:logger', for: 1s}}]")
 }
 
-#[balsa_tests::mark(core)]
 #[test]
 fn a_log_of_operations_is_checked() {
     let bench = Bench::new("logs");

@@ -19,7 +19,6 @@ use balsa_tests::page::Page;
 use balsa_tests::{Background, http, tour, wait_for};
 use bed::Bed;
 
-#[balsa_tests::mark(core)]
 #[test]
 fn the_socket_and_the_published_ports_are_enough() {
     let Some(bed) = Bed::start("native", &["--mtu=1400"]) else { return };

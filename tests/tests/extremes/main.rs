@@ -115,7 +115,7 @@ fn in_one_process_every_field_of_the_workloads_takes_its_largest_value() {
     assert!(tally.accepted > 100 && tally.running > 20, "too little was exercised: {tally:?}");
 }
 
-#[balsa_tests::mark(no_cluster)]
+#[balsa_tests::mark(all, no_cluster)]
 #[test]
 fn long_in_one_process_every_field_of_every_kind_takes_every_extreme() {
     let samples = samples();

@@ -33,6 +33,7 @@ fn in_a_browser() {
     page.browse("test", &cluster.state.join("kubeconfig"));
 }
 
+#[balsa_tests::mark(all)]
 #[test]
 fn long_in_a_browser() {
     let (cluster, page) = open();

@@ -65,7 +65,6 @@ fn await_node_port(is_served: bool) {
     });
 }
 
-#[balsa_tests::mark(core)]
 #[test]
 fn a_cluster_follows_its_kind_config() {
     let cluster = Shaped::new("kind-file", 7200);

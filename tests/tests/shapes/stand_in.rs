@@ -103,7 +103,6 @@ plugins:
 const AUDIT: &str = "apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: [{level: Metadata, verbs: [create]}]";
 const SERVE: &str = "balsa/busybox:1 sh -c 'echo $0 > /tmp/index.html; httpd -f -h /tmp'";
 
-#[balsa_tests::mark(core)]
 #[test]
 fn a_script_finds_kinds_names_and_its_config_in_effect() {
     let user = User::new("test-script");

@@ -27,7 +27,6 @@ fn each_seed_has_its_own_hash_also_under_load_and_with_logs_and_a_history() {
     assert!(folder.read("one/report.html").contains("PASS") && folder.read("one/junit.xml").contains(r#"failures="0""#));
 }
 
-#[balsa_tests::mark(core)]
 #[test]
 fn a_planted_bug_is_found_and_shrunk_to_its_fault() {
     let folder = Folder::new();

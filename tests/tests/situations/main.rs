@@ -256,7 +256,6 @@ fn failures(all: &[Situation], check: fn(&Situation) -> Result<String, String>) 
     failed
 }
 
-#[balsa_tests::mark(core)]
 #[test]
 fn a_sample_of_the_broken_situations_gets_its_cause() {
     let sample: Vec<Situation> = Situation::all(&broken_folder()).into_iter().step_by(CORE_STEP).collect();

@@ -34,7 +34,6 @@ fn check_pod_serves(laptop: &Laptop, mark: &str) {
     assert_eq!(laptop.mark(), mark);
 }
 
-#[balsa_tests::mark(core)]
 #[test]
 fn a_restore_brings_back_objects_data_and_history_and_can_be_undone() {
     let laptop = marked_cluster("trip");

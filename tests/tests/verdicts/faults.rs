@@ -105,7 +105,6 @@ fn a_fault_that_is_healed_early_is_no_pass() {
     });
 }
 
-#[balsa_tests::mark(core)]
 #[test]
 fn a_fault_on_an_unused_port_is_no_pass() {
     let bench = servers("faults-unused");

@@ -82,7 +82,6 @@ fn judge(bench: &Bench, seconds: u32, faults: &str, checks: &[(String, &str)]) -
     run
 }
 
-#[balsa_tests::mark(core)]
 #[test]
 fn old_rows_have_to_survive_a_crash() {
     let bench = deploy("old-rows", &[]);

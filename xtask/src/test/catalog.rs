@@ -208,8 +208,10 @@ pub const SUITES: &[Suite] = &[
     suite("ignored", Level::All, Source::Ignored).computes(),
     // It keeps the cores busy for long.
     unit("balsa-store-sim"),
+    Suite { level: Level::Rotating, ..unit("balsa-store-sim").module("mutations") },
     // They need Python, Go or a JDK.
     unit("balsa-labs"),
+    Suite { level: Level::Rotating, ..unit("balsa-labs").module("harm") },
     unit("balsa-store").module("beside_etcd"),
     // They need root.
     unit("balsa-disk"),
@@ -236,7 +238,7 @@ pub const SUITES: &[Suite] = &[
     target("extremes", Level::Rotating, "extremes").on(Cluster::Small),
     target("rehearsal", Level::Rotating, "rehearsal").module("real"),
     target("tutorial", Level::Core, "tutorial"),
-    target("sequences", Level::Core, "sequences"),
+    target("sequences", Level::Rotating, "sequences"),
     target("repair", Level::Rotating, "repair"),
     target("access", Level::Rotating, "access"),
     target("upgrade", Level::All, "access").module("upgrade"),
@@ -245,7 +247,7 @@ pub const SUITES: &[Suite] = &[
     target("shapes", Level::Rotating, "shapes"),
     target("lifecycle", Level::Rotating, "lifecycle"),
     target("recipes", Level::All, "recipes").on(Cluster::Small),
-    target("java", Level::Core, "java").on(Cluster::Small),
+    target("java", Level::Rotating, "java").on(Cluster::Small),
     target("pressure", Level::Core, "pressure").on(Cluster::LittleMemory),
     target("dual-stack", Level::Core, "dual_stack").on(Cluster::DualStack),
     released("40bd97f"),
