@@ -5,6 +5,7 @@
 use super::marks::Level;
 
 pub const QUICK: &str = "quick";
+pub const CORE: &str = "core";
 pub const EXTENDED: &str = "extended";
 pub const ALL: &str = "all";
 pub const SLOW: &str = "slow";
@@ -15,10 +16,11 @@ pub const ROTATION: usize = 10;
 /// The groups of earlier levels that have tests with the mark `slow` or `repeats`. The workflow runs them in both levels.
 pub const WITH_SLOW_TESTS: [&str; 4] = ["ignored", "sequences", "sim-long", "software"];
 
-/// The names for the command line, with their help: the four levels, then the groups.
+/// The names for the command line, with their help: the levels, then the groups.
 pub const GROUPS: &[(&str, &str)] = &[
     (QUICK, "The default: unit tests, and one cluster with the tour, the core of e2e and a killed leader"),
-    (EXTENDED, "What CI adds to `quick` and `lint`: the other unit tests, the core of each suite, and one part of the rest"),
+    (CORE, "What CI always adds to `quick` and `lint`: more unit tests, the released data, and a few tests on clusters"),
+    (EXTENDED, "`core`, and one part of the other tests of the suites"),
     (ALL, "Every test of behaviour, with one round of those that repeat. It goes on where the last call stopped"),
     (
         SLOW,
@@ -324,5 +326,5 @@ const MUTANTS: &str = "cargo build --package balsa-labs && python3 labs/tests/mu
 
 /// The names that `--part` takes.
 pub fn parts() -> impl Iterator<Item = &'static str> {
-    GROUPS.iter().map(|(name, _)| *name).filter(|name| ![EXTENDED, ALL, SLOW].contains(name))
+    GROUPS.iter().map(|(name, _)| *name).filter(|name| ![CORE, EXTENDED, ALL, SLOW].contains(name))
 }

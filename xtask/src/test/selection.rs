@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 
-use super::catalog::{ALL, Cluster, EXTENDED, Load, QUICK, ROTATION, SLOW, SUITES, Source, Suite, WITH_SLOW_TESTS};
+use super::catalog::{ALL, CORE, Cluster, EXTENDED, Load, QUICK, ROTATION, SLOW, SUITES, Source, Suite, WITH_SLOW_TESTS};
 use super::harness::Program;
 use super::marks::{Level, Marks};
 
@@ -155,6 +155,10 @@ impl Selection {
         self.names.iter().any(|own| own == name)
     }
 
+    fn has_core(&self) -> bool {
+        self.has(CORE) || self.has(EXTENDED)
+    }
+
     /// Whether this is README's command and no more.
     pub fn is_only_quick(&self) -> bool {
         self.names == [QUICK]
@@ -173,7 +177,7 @@ impl Selection {
             Some(QUICK) => has_quick_tests,
             Some(part) => part == suite.group,
             None if self.has(ALL) || self.has(SLOW) => true,
-            None => self.has(QUICK) && has_quick_tests || self.has(EXTENDED) && suite.level <= Level::Rotating,
+            None => self.has(QUICK) && has_quick_tests || self.has_core() && suite.level <= Level::Rotating,
         }
     }
 
@@ -220,12 +224,11 @@ impl Selection {
     }
 
     fn runs_at_its_level(&self, test: &Test, is_its_turn: bool) -> bool {
-        // CI names `lint` by itself.
-        let is_extended = self.has(EXTENDED) && test.suite.group != "lint";
         match test.level {
             Level::Quick => self.has(ALL) || self.has(QUICK),
-            Level::Core => self.has(ALL) || is_extended,
-            Level::Rotating => self.has(ALL) || is_extended && is_its_turn,
+            // CI names `lint` by itself.
+            Level::Core => self.has(ALL) || self.has_core() && test.suite.group != "lint",
+            Level::Rotating => self.has(ALL) || self.has(EXTENDED) && is_its_turn,
             Level::All => self.has(ALL),
             Level::Slow => false,
         }

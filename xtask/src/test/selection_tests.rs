@@ -49,6 +49,7 @@ fn the_most_exact_suite_has_a_test() {
 #[test]
 fn each_part_of_the_rotation_has_the_core_and_together_they_have_each_test_once() {
     let part = |index| Selection { rotation: Some(index), ..selection("lint extended") };
+    assert_eq!([runs(&selection("core"), "leader::").len(), runs(&selection("core"), "many::").len()], [1, 0]);
     for index in 0..ROTATION {
         assert_eq!([runs(&part(index), "leader::").len(), runs(&part(index), "many::").len()], [1, 2]);
     }
