@@ -40,7 +40,7 @@ pub(super) fn heal(order: &Order, containers: &[Process]) -> Result<String> {
     for disk in Disk::all(&on_host(&order.folder))? {
         let Some(device) = disk.device() else { continue };
         let was_slow = slow::heal(device);
-        let locked = disk.lock()?;
+        let Some(locked) = disk.lock_if_exists()? else { continue };
         let has_failed = !locked.open_as_it_is().is_ok_and(|file_system| file_system.works());
         if has_failed {
             failure::remount(&locked, containers)?;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use balsa_checks::counted;
 use balsa_cluster::docker::freezer::Freezer;
-use balsa_disk::{Disk, Locked};
+use balsa_disk::Locked;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -131,7 +131,10 @@ pub(super) fn cut(injector: &mut Injector, finder: &mut Finder, pods: &[PodConta
         }
     }
     injector.wait_for("the stores to settle", || Instant::now().checked_duration_since(due))?;
-    let disks = finder.of_all(victims)?.iter().map(Disk::lock).collect::<Result<Vec<_>>>()?;
+    let mut disks = Vec::new();
+    for disk in finder.of_all(victims)? {
+        disks.extend(disk.lock_if_exists()?);
+    }
     // An overlapping cut had the locks, and its victims are not back yet.
     for target in &injector.order.sides.targets {
         ensure!(process::main_pid(&target.container).is_some(), Missing(format!("{} does not run", target.name)));

@@ -52,7 +52,18 @@ impl Disk {
 
     /// Waits for the lock, but not for a long fault that has it.
     pub fn lock(&self) -> Result<Locked> {
-        wait(&format!("a fault has the disk of {}", self.name()), || self.try_lock())
+        wait(&self.obstacle(), || self.try_lock())
+    }
+
+    /// For a disk that was listed earlier: `None` if its volume has been deleted since.
+    pub fn lock_if_exists(&self) -> Result<Option<Locked>> {
+        // Locking would make the home of a deleted disk again.
+        let locked = wait(&self.obstacle(), || if self.exists() { Ok(self.try_lock()?.map(Some)) } else { Ok(Some(None)) })?;
+        Ok(locked.filter(|_| self.exists()))
+    }
+
+    fn obstacle(&self) -> String {
+        format!("a fault has the disk of {}", self.name())
     }
 
     /// Runs `work` on the path of the files, whether they are on the disk or still in the folder.

@@ -101,6 +101,16 @@ fn a_failed_move_keeps_the_files_and_a_lost_image_is_not_replaced() {
 }
 
 #[test]
+fn a_disk_that_was_deleted_after_it_was_listed_is_skipped() {
+    let Some(state) = state() else { return };
+    let disk = created(&state, "volume", 1).disk;
+    assert!(disk.lock_if_exists().unwrap().is_some());
+    disk.remove().unwrap();
+    assert!(disk.lock_if_exists().unwrap().is_none());
+    assert!(!disk.home.exists());
+}
+
+#[test]
 fn only_stores_and_volumes_have_disks() {
     let state = tempfile::tempdir().unwrap();
     for home in ["data/store1/disk", "data/store2", "data/store3.removed-1/disk", "data/observer/disk", "nodes/node1/disks/v"] {
