@@ -13,8 +13,8 @@ const AT_ONCE: usize = 32;
 /// How long a situation may take to show its problem, beyond its own `wait`.
 const PATIENCE: Duration = Duration::from_secs(60);
 const USE_NAMESPACE: &str = "kubectl config set-context --current --namespace $NAMESPACE";
-/// Every run of CI has one in this many of the broken situations.
-const CORE_STEP: usize = 8;
+/// The sample for CI has one in this many of the broken situations.
+const SAMPLE_STEP: usize = 8;
 
 fn problems(answer: &Value) -> impl Iterator<Item = &Value> {
     answer["findings"].as_array().into_iter().flatten().filter(|finding| finding["severity"] == "problem")
@@ -258,10 +258,11 @@ fn failures(all: &[Situation], check: fn(&Situation) -> Result<String, String>) 
 
 #[test]
 fn a_sample_of_the_broken_situations_gets_its_cause() {
-    let sample: Vec<Situation> = Situation::all(&broken_folder()).into_iter().step_by(CORE_STEP).collect();
+    let sample: Vec<Situation> = Situation::all(&broken_folder()).into_iter().step_by(SAMPLE_STEP).collect();
     assert_eq!(failures(&sample, Situation::names_the_cause), [""; 0]);
 }
 
+#[balsa_tests::mark(all)]
 #[test]
 fn broken_situations_get_their_cause() {
     let all = Situation::all(&broken_folder());
