@@ -9,7 +9,7 @@ checks:
     expect: {within: 15s}
 faults:
   - {at: 1s, fault: api-error, target: serviceaccount/tickets, code: 409, percent: 30, for: 3s}
-  - {at: 5s, fault: lost-answer, target: serviceaccount/tickets, percent: 50, for: 3s}
+  - {at: 5s, fault: lost-answer, target: serviceaccount/tickets, percent: 50, for: 5s}
   - {at: 11s, fault: stale-watch, target: serviceaccount/tickets, for: 5s}
   - {at: 19s, fault: broken-watch, target: serviceaccount/tickets, for: 7s}
   - {at: 28s, fault: kill-after-write, target: serviceaccount/tickets, writes: 2, for: 6s}
