@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use crate::application::recovery::{AFTER_FAILURES, Recovery, Trouble};
 use crate::application::replicas::{Replicas, is_serving};
 
-/// A busy machine causes timeouts, but no errors that come sooner than this.
+/// A timeout that a busy machine causes does not come sooner than this.
 const QUICK: Micros = SECOND / 2;
 
 /// One look at the application.
@@ -55,7 +55,9 @@ impl Lasting {
         let wanted = (*self.ready_before.get_or_insert(ready)).min(own.len());
         if let Some(shortfall) = rate::shortfall(history, self.first_fault, at) {
             self.last_shortfall = Some(shortfall.at);
-            let is_certain = shortfall.slowest < QUICK && others_are_ready && ready >= wanted;
+            // On a busy machine transactions overlap for longer, so more of them conflict.
+            let may_be_load = shortfall.slowest >= QUICK || shortfall.may_be_conflicts;
+            let is_certain = !may_be_load && others_are_ready && ready >= wanted;
             self.recovery.failed(Trouble {
                 at: shortfall.at,
                 text: shortfall.text,
@@ -83,6 +85,7 @@ mod tests {
 
     use super::*;
     use crate::application::load::Load;
+    use crate::application::load::tests::constant;
     use crate::application::recovery::Moment;
     use crate::application::replicas::tests::pod;
     use crate::experiment::check::Expect;
@@ -90,20 +93,23 @@ mod tests {
     /// The pod `a/db-0` is killed at 5 s. For each tenth of a second, `state` tells whether a write succeeds and how often that pod
     /// has restarted. Returns the second of the verdict, and its problem.
     fn verdict(client: &str, state: fn(u64) -> (bool, i32)) -> (u64, Option<Problem>) {
+        verdict_under(&Load::default(), Function::Add, client, state)
+    }
+
+    fn verdict_under(load: &Load, function: Function, client: &str, state: fn(u64) -> (bool, i32)) -> (u64, Option<Problem>) {
         let mut lasting = Lasting::new(Recovery::new(&Expect::default(), 0).allowing_relapses(), 5 * SECOND);
         let mut history = History { clients: vec![client.to_owned()], ..History::default() };
         for tenth in 1.. {
             let now = tenth * SECOND / 10;
             let (succeeds, restarts) = state(tenth);
             let completion = if succeeds { Completion::Ok } else { Completion::Fail };
-            history.accesses.push(Access { completion, returned: now, ..Access::new(0, Function::Add, tenth.into(), now - 1) });
+            history.accesses.push(Access { completion, returned: now, ..Access::new(0, function, tenth.into(), now - 1) });
             let pods = [pod(restarts, if restarts > 1 { 1 } else { 137 })];
             lasting.note(
                 &history,
                 &Look { at: now, pods: &pods, own: [client.to_owned()].into(), others_are_ready: true, is_stale: false },
             );
-            let moment =
-                Moment { now, healed: 5 * SECOND, back_off: 0, last_exit: 0, is_between_faults: false, load: &Load::default() };
+            let moment = Moment { now, healed: 5 * SECOND, back_off: 0, last_exit: 0, is_between_faults: false, load };
             let judgement = lasting.recovery.judge(moment, "");
             if judgement.is_final {
                 return (now / SECOND, judgement.result.err());
@@ -124,6 +130,17 @@ mod tests {
                 assert!(matches!(verdict(client, broken).1, Some(Problem::Violated(_))), "{client}");
             }
         }
+    }
+
+    #[test]
+    fn a_busy_machine_explains_more_aborted_transactions_but_no_other_quick_failures() {
+        let half = |tenth| (tenth < 50 || tenth % 2 == 0, 0);
+        let problem = |demand, function, state| verdict_under(&constant(demand), function, "a/db-0", state).1;
+        assert!(matches!(problem(4.0, Function::Txn, half), Some(Problem::Undecided(_))));
+        assert!(matches!(problem(1.0, Function::Txn, half), Some(Problem::Violated(_))));
+        assert!(matches!(problem(4.0, Function::Add, half), Some(Problem::Violated(_))));
+        let (_, outage) = verdict_under(&constant(4.0), Function::Txn, "a/db-0", |tenth| (tenth < 50, 0));
+        assert!(matches!(outage, Some(Problem::Violated(_))));
     }
 
     #[test]

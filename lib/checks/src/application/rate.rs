@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::figures::is_served;
-use super::{Access, History};
+use super::{Access, Completion, Function, History};
 use crate::record::{Micros, SECOND};
 
 /// The latest operations are those that ended in this time.
@@ -25,6 +25,8 @@ pub struct Shortfall {
     pub text: String,
     /// The longest time that one of the failures took.
     pub slowest: Micros,
+    /// The failures are aborted transactions, and others have committed.
+    pub may_be_conflicts: bool,
 }
 
 /// The reads or the writes that have ended. A replica that refuses all writes is a standby, unless all do. Which one that is may
@@ -87,7 +89,8 @@ pub fn shortfall(history: &History, first_fault: Micros, now: Micros) -> Option<
             before.len()
         );
         let slowest = failed.iter().map(|access| access.returned - access.called).max()?;
-        Some(Shortfall { at: history.in_run(last.called), text, slowest })
+        let are_aborts = failed.iter().all(|access| access.function == Function::Txn && access.completion == Completion::Fail);
+        Some(Shortfall { at: history.in_run(last.called), text, slowest, may_be_conflicts: are_aborts && !is_outage })
     };
     [("reads", false), ("writes", true)].into_iter().filter_map(of_kind).max_by_key(|shortfall| shortfall.at)
 }
@@ -107,7 +110,6 @@ mod tests {
     use rand::rngs::StdRng;
     use rand::{RngExt as _, SeedableRng as _};
 
-    use super::super::{Completion, Function};
     use super::*;
 
     /// Two replicas are asked to write 20 times a second. The chances of their successes change at 5 s.
