@@ -18,6 +18,8 @@ cp --parents /etc/ld.so.cache "$root"
 # Native code inside Spark's jars needs these.
 libc=$(dirname "$(echo "$needed" | grep -m 1 -o '/[^ ]*/libc\.so\.6')")
 cp --parents "$libc/libpthread.so.0" "$libc/libdl.so.2" "$libc/librt.so.1" "$root"
+# glibc loads this one only when a thread calls pthread_exit, so ldd does not list it.
+cp --parents "$libc/libgcc_s.so.1" "$root"
 cp -r "$1" "$root/opt/spark"
 cp entrypoint.sh job.py "$root/opt"
 cat >"$root/Dockerfile" <<END
