@@ -25,9 +25,10 @@ pub fn terms(changes: &[Change]) -> Vec<Term> {
     terms
 }
 
-/// The term that lasts at this time.
+/// The term that lasts at this time. A write that the store applies in one batch with the change of the Lease is of the old term:
+/// the new leader has not had its answer yet.
 pub fn term_at(record: &Record, part: Part, at: Micros) -> Option<&Term> {
-    run_of(record).terms.iter().rfind(|term| term.part == part && term.from <= at)
+    run_of(record).terms.iter().rfind(|term| term.part == part && term.from < at)
 }
 
 /// Whether a fault has hit a scheduler or controller manager that did not lead during it.

@@ -189,6 +189,16 @@ fn a_new_leader_knows_what_was_stored_before_its_term() {
 }
 
 #[test]
+fn a_write_that_is_applied_together_with_a_new_term_is_of_the_old_term() {
+    let mut record = run("Node n tainted; Lease kube-controller-manager spec.holderIdentity=c1_x; Node n spec.taints=null; \
+        Pod p on=n marked=DeletionByTaintManager; Pod p gone; Lease kube-controller-manager spec.leaseTransitions=1");
+    disturb(&mut record, "a1", Part::Apiserver, 25, 60);
+    record.changes[5].at = record.changes[4].at;
+    record.simulated.as_mut().unwrap().terms = leaders::terms(&record.changes);
+    passes(deletions::have_causes, &record);
+}
+
+#[test]
 fn only_a_fault_excuses_a_decision_on_an_old_state() {
     let mut record = run("Node n tainted; Node n spec.taints=null; Pod p on=n marked=DeletionByTaintManager; Pod p gone");
     disturb(&mut record, "s1", Part::Scheduler, 15, 39);
