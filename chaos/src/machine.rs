@@ -21,8 +21,3 @@ pub fn engine_pid() -> Option<Pid> {
 pub fn own_engine_pid(state: &Path) -> Option<Pid> {
     engine_pid().filter(|pid| read_pid(&state.join(OWN_PID)) == Some(*pid))
 }
-
-/// Of this machine, over the last minute.
-pub fn load_average() -> Option<f64> {
-    fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()
-}

@@ -7,7 +7,6 @@
 mod bench;
 mod build;
 mod front_end;
-mod machine;
 mod notices;
 mod package;
 mod peers;

@@ -35,13 +35,13 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use balsa_host::load_average;
 use balsa_process::failpoint::{CLOCK_SKEW, DISK_FULL, PLANTED_BUG, SLOW_DISK};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use parking_lot::Mutex;
 
 use crate::fault::Kind;
-use crate::machine::load_average;
 use crate::order::{Action, Details, Effect, Order, Reply, Sides, Update};
 use crate::unsupported::Missing;
 

@@ -261,7 +261,7 @@ impl Report {
 
     pub fn with_environment(mut self, cluster: &Cluster, engine: &SystemInfo, clock: Clock) -> Self {
         let text = |value: &Option<String>| value.clone().unwrap_or_default();
-        let now = balsa_cluster::docker::engine::free_memory(engine).and_then(|_| crate::machine::load_average());
+        let now = balsa_cluster::docker::engine::free_memory(engine).and_then(|_| balsa_host::load_average());
         let (cpus, injections) = (engine.ncpu.unwrap_or(0), || self.faults.iter().map(|fault| &fault.injection));
         let load = injections().filter_map(|injection| injection.load).chain(now).reduce(f64::max);
         let load = load.map_or_else(|| "unknown".to_owned(), |load| format!("up to {load:.1}"));

@@ -33,6 +33,11 @@ pub fn repository() -> Option<PathBuf> {
     start.ancestors().find(|folder| folder.join(CHECKOUT_MARKER).exists()).map(Path::to_owned)
 }
 
+/// This machine's load average over the last minute. `None` without Linux's `/proc`.
+pub fn load_average() -> Option<f64> {
+    std::fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()
+}
+
 /// The duration of a build or of a step of `up`: `1.2 s`, `3 min 04 s`.
 pub fn duration(time: Duration) -> String {
     let seconds = time.as_secs_f64();

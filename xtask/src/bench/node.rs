@@ -78,7 +78,7 @@ fn docker(layout: &Layout, count: usize, round: u32) -> Result<()> {
     made?;
     print_line(&json!({
         "bench": "node", "what": "docker-run", "round": round, "count": count, "at_once": STARTS, "seconds": seconds,
-        "per_s": count as f64 / seconds, "removed_s": removed.elapsed().as_secs_f64(), "load_average": crate::machine::load_average(),
+        "per_s": count as f64 / seconds, "removed_s": removed.elapsed().as_secs_f64(), "load_average": balsa_host::load_average(),
     }));
     Ok(())
 }
@@ -184,7 +184,7 @@ impl Bench {
         print_line(&json!({
             "bench": "node", "what": "pods-at-once", "round": round, "count": count, "running": each.len(), "seconds": seconds,
             "per_s": each.len() as f64 / seconds, "p50_ms": percentile(&each, 50.0), "p99_ms": percentile(&each, 99.0),
-            "agent_cpu_us_per_pod": cpu / count.max(1) as u64, "load_average": crate::machine::load_average(),
+            "agent_cpu_us_per_pod": cpu / count.max(1) as u64, "load_average": balsa_host::load_average(),
         }));
         tokio::task::block_in_place(|| idle(self, "agent-with-pods", count));
         Ok(())

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use balsa_cluster::support::system;
+use balsa_host::load_average;
 
 use super::catalog::{Cluster, Load, Suite};
 use super::clusters::{self, TestCluster};
@@ -14,7 +15,6 @@ use super::results::{Outcome, Record, Results};
 use super::selection::Test;
 use super::summary;
 use super::worker::{Environment, Worker};
-use crate::machine::load_average;
 
 /// The load average for each CPU above which one more cluster only makes the other tests miss their deadlines.
 const OVERLOAD: f64 = 6.0;
@@ -125,7 +125,7 @@ impl Pool<'_> {
 
     fn work(&self, worker: &mut Worker, queue: &Mutex<Queue>, takes: &[Load]) {
         while !is_interrupted() && lock(queue).pending.iter().any(|test| takes.contains(&test.load())) {
-            if self.size.holds_back(worker.slot, load_average()) {
+            if self.size.holds_back(worker.slot, load_average().unwrap_or(0.0)) {
                 std::thread::sleep(Duration::from_secs(1));
                 continue;
             }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use balsa_cluster::support::runtime;
+use balsa_host::load_average;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -17,7 +18,6 @@ use super::cluster::load::Load;
 use super::cluster::watch::Lines;
 use super::cluster::{self, Cluster, Side, Usage};
 use super::figures::{joined, print_line};
-use crate::machine::load_average;
 
 const LIMIT: Duration = Duration::from_secs(1800);
 const NAMESPACE: &str = "bench";

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
+use balsa_host::load_average;
 use serde_json::{Map, Value, json};
 
 use crate::bench::figures::cpu_fields;
 use crate::bench::memory::kibibytes;
-use crate::machine::load_average;
 
 /// CPU time of a process and the children it has waited for.
 struct Cpu {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use balsa_cluster::support::runtime;
+use balsa_host::load_average;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -20,7 +21,6 @@ use super::cluster::load::{AT_ONCE, Load};
 use super::cluster::nodes::{self, NAMESPACES};
 use super::cluster::{self, Cluster, Side};
 use super::figures::{joined, percentile, print_line};
-use crate::machine::load_average;
 
 /// A workload that is not done by then is reported with its progress.
 const LIMIT: Duration = Duration::from_secs(900);
