@@ -1,4 +1,4 @@
-//! The tests that take hours. `BALSA_TEST_SIM_SEEDS` shortens the 10,000 seeds.
+//! The tests that take hours. `BALSA_TEST_SIM_SEEDS` shortens the 10,000 seeds, and `BALSA_TEST_SIM_FIRST_SEED` moves them.
 
 use std::collections::BTreeSet;
 
@@ -43,10 +43,11 @@ fn each_planted_bug_is_found_and_shrunk_to_five_faults() {
 
 /// The 10,000 seeds are four tests, so that four machines can share them. `quarter` counts from 0.
 fn a_quarter_of_ten_thousand_seeds_passes(quarter: u32) {
-    let total: u32 = std::env::var("BALSA_TEST_SIM_SEEDS").map_or(10_000, |seeds| seeds.parse().expect("a number"));
-    let share = total.div_ceil(4);
+    let setting = |name, default: u32| std::env::var(name).map_or(default, |text| text.parse().expect("a number"));
+    let first = setting("BALSA_TEST_SIM_FIRST_SEED", 1);
+    let share = setting("BALSA_TEST_SIM_SEEDS", 10_000).div_ceil(4);
     let seeds = u64::from(balsa_tests::rounds(share));
-    let result = Folder::new().json(&format!("sim --seed {} --seeds {seeds}", 1 + quarter * share), 0);
+    let result = Folder::new().json(&format!("sim --seed {} --seeds {seeds}", first + quarter * share), 0);
     assert_eq!(result["passed"], seeds);
     assert!(result["leastFaultsWithEffect"].as_u64() >= Some(5), "{}", result["leastFaultsWithEffect"]);
     assert!(result["runsOutlastingEviction"].as_u64() >= Some(seeds / 10), "{}", result["runsOutlastingEviction"]);
