@@ -196,6 +196,9 @@ fn a_write_that_is_applied_together_with_a_new_term_is_of_the_old_term() {
     record.changes[5].at = record.changes[4].at;
     record.simulated.as_mut().unwrap().terms = leaders::terms(&record.changes);
     passes(deletions::have_causes, &record);
+    // If the term begins a microsecond earlier, the write is its own.
+    record.simulated.as_mut().unwrap().terms[1].from -= 1;
+    fails(deletions::have_causes, &record, "is deleted");
 }
 
 #[test]
