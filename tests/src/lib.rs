@@ -109,9 +109,15 @@ pub fn kubectl_minor() -> u32 {
     minor.parse().unwrap_or_else(|_| panic!("kubectl does not say its version: {}{}", said.out, said.err))
 }
 
+/// The number in this environment variable, or `default` if it is not set.
+pub fn setting<T: std::str::FromStr>(variable: &str, default: T) -> T {
+    let Ok(text) = std::env::var(variable) else { return default };
+    text.parse().unwrap_or_else(|_| panic!("{variable} is {text:?}, but must be a number"))
+}
+
 /// By how much `BALSA_TEST_PATIENCE` multiplies the time limits and pauses of tests on a cluster, for an emulated machine.
 pub fn patience() -> u32 {
-    std::env::var("BALSA_TEST_PATIENCE").map_or(1, |factor| factor.parse().expect("BALSA_TEST_PATIENCE is a number"))
+    setting("BALSA_TEST_PATIENCE", 1)
 }
 
 /// The variable that replaces the count of [`rounds`].

@@ -108,7 +108,7 @@ fn check_clean(cluster: &Cluster, target: &str) -> Result<(), String> {
 
 /// How often the tests kill the tool with each fault.
 pub fn rounds() -> usize {
-    std::env::var("BALSA_CHAOS_ROUNDS").map_or(1, |rounds| rounds.parse().expect("a number"))
+    balsa_tests::setting("BALSA_CHAOS_ROUNDS", 1)
 }
 
 #[test]

@@ -29,7 +29,7 @@ const REMOVED: [&str; 6] = [
 ];
 
 fn generator() -> StdRng {
-    let seed = std::env::var("PROPTEST_RNG_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let seed = balsa_tests::setting("PROPTEST_RNG_SEED", 1);
     println!("seed {seed}");
     StdRng::seed_from_u64(seed)
 }

@@ -43,9 +43,9 @@ fn each_planted_bug_is_found_and_shrunk_to_five_faults() {
 
 /// The 10,000 seeds are four tests, so that four machines can share them. `quarter` counts from 0.
 fn a_quarter_of_ten_thousand_seeds_passes(quarter: u32) {
-    let setting = |name, default: u32| std::env::var(name).map_or(default, |text| text.parse().expect("a number"));
-    let first = setting("BALSA_TEST_SIM_FIRST_SEED", 1);
-    let share = setting("BALSA_TEST_SIM_SEEDS", 10_000).div_ceil(4);
+    let first: u32 = balsa_tests::setting("BALSA_TEST_SIM_FIRST_SEED", 1);
+    let total: u32 = balsa_tests::setting("BALSA_TEST_SIM_SEEDS", 10_000);
+    let share = total.div_ceil(4);
     let seeds = u64::from(balsa_tests::rounds(share));
     let result = Folder::new().json(&format!("sim --seed {} --seeds {seeds}", first + quarter * share), 0);
     assert_eq!(result["passed"], seeds);
